@@ -6,10 +6,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use engine::command::{ActivateRules, Confirm, InitShard, PutProduct, Reserve};
+use engine::command::{Confirm, InitShard, PutProduct, Reserve, UpgradeStateMachine};
 use engine::{
-    Batch, Command, IdempotencyFingerprint, LogDuration, LogTime, MAX_RULES_VERSION, Money, OrderId, Outcome,
-    PaymentMode, ProductId, Proposal, ReservationId, SaleTerms, Shard, ShardId,
+    Batch, Command, DurationMillis, IdempotencyFingerprint, MAX_STATE_MACHINE_VERSION, Money, OrderId,
+    Outcome, PaymentMode, ProductId, Proposal, ReservationId, SaleTerms, Shard, ShardId, UnixMillis,
 };
 use openraft::{BasicNode, Membership};
 use raft::data_dir::{DataDir, DataDirOwner};
@@ -65,15 +65,15 @@ fn run_sale(id: ShardId, shards: u16, buyers: &[u64]) -> Shard {
         stock: buyers.len() as u64,
         max_per_buyer: 1,
         max_per_buyer_in_group: None,
-        hold_duration: LogDuration::from_secs(600),
-        opens_at: LogTime::default(),
+        hold_duration: DurationMillis::from_secs(600),
+        opens_at: UnixMillis::default(),
         closes_at: None,
         payment_mode: PaymentMode::External,
         lane_count: 1,
     };
     for command in [
         Command::InitShard(InitShard { secret: pseudo_random_bits(id.0.into()).to_le_bytes() }),
-        Command::ActivateRules(ActivateRules { version: MAX_RULES_VERSION }),
+        Command::UpgradeStateMachine(UpgradeStateMachine { version: MAX_STATE_MACHINE_VERSION }),
         Command::PutProduct(Box::new(PutProduct { product: product.clone(), terms, if_revision: None })),
     ] {
         apply(&mut shard, opens_at, vec![Proposal::new(command)]);
@@ -129,7 +129,8 @@ fn pseudo_random_bits(number: u64) -> u128 {
 }
 
 fn apply(shard: &mut Shard, now_ms: u64, proposals: Vec<Proposal>) {
-    let batch = Batch { now: LogTime(now_ms), rules_version: shard.rules_version(), proposals };
+    let batch =
+        Batch { now: UnixMillis(now_ms), state_machine_version: shard.state_machine_version(), proposals };
     let mut outcomes = Vec::new();
     shard.apply_without_events(&batch, &mut outcomes);
     assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(_))), "{outcomes:?}");

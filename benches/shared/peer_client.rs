@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use engine::command::{Cancel, Reserve};
 use engine::{
-    Command, IdempotencyFingerprint, IdempotencyScope, LogTime, OrderId, ProductId, ReservationId, ShardId,
-    codec,
+    Command, IdempotencyFingerprint, IdempotencyScope, OrderId, ProductId, ReservationId, ShardId,
+    UnixMillis, codec,
 };
 use harness::{LoadResult, ServerProcess, zero_padded_digits};
 use node::call;
@@ -161,7 +161,7 @@ impl ShardCaller {
     /// Sends `ops` to the leader and returns how many succeeded.
     async fn forward(&self, ops: impl Iterator<Item = ShardOp<IdempotencyFingerprint>>) -> usize {
         let LeaderInfoResponse { leader_term, now, .. } = self.leader_info.get();
-        let not_after = LogTime(now.0 + 10_000);
+        let not_after = UnixMillis(now.0 + 10_000);
         let request = |op| LeaderRequest { op, leader_term, sent_at: now, not_after };
         let requests: Vec<LeaderRequest> = ops.map(request).collect();
         let body = ForwardRequest { requests, traces: Vec::new(), sender_votes_for_leader: false }.to_bytes();

@@ -11,7 +11,9 @@ use std::collections::{BTreeSet, VecDeque};
 
 use engine::command::{Confirm, Reserve};
 use engine::waiting_lists::{EntryStatus, EntryView, JoinRequest, QueueSettings, SaleMode, WaitingListName};
-use engine::{Command, CommandSuccess, EventPayload, LogDuration, LogTime, Outcome, PaymentMode, Proposal};
+use engine::{
+    Command, CommandSuccess, DurationMillis, EventPayload, Outcome, PaymentMode, Proposal, UnixMillis,
+};
 use harness::fixture::{order_id, parse_text, reservation_id, splitmix64, usd};
 use harness::queue::{GROUP, PRODUCT, buyer_id, join_command, queue_settings, set_mode_command};
 use harness::{Options, Reporter, ShardFixture};
@@ -19,7 +21,7 @@ use harness::{Options, Reporter, ShardFixture};
 const SLOTS: u32 = 500;
 /// The rate of admissions counts as steady after this many admission periods.
 const WARM_UP_PERIODS: u64 = 2;
-const SAMPLE_INTERVAL: LogDuration = LogDuration::from_secs(7);
+const SAMPLE_INTERVAL: DurationMillis = DurationMillis::from_secs(7);
 
 fn main() {
     let options = Options::from_args();
@@ -34,7 +36,7 @@ fn main() {
             QueueSimulation::new(units, QueueSettings { admit_per_minute: rate, ..queue_settings(SLOTS) });
         while simulation.units_sold() < units && simulation.step() {}
         let steady_from =
-            simulation.opened_at.after(LogDuration(WARM_UP_PERIODS * simulation.admission_duration.0));
+            simulation.opened_at.after(DurationMillis(WARM_UP_PERIODS * simulation.admission_duration.0));
         let figures = [
             ("sold_percent", 100.0 * simulation.units_sold() as f64 / units as f64),
             ("minutes", simulation.fixture.now.since(simulation.opened_at).0 as f64 / 60_000.0),
@@ -64,30 +66,31 @@ enum ScheduledAction {
 
 struct WaitEstimate {
     buyer: u64,
-    sampled_at: LogTime,
+    sampled_at: UnixMillis,
     buyers_ahead: u32,
-    wait: LogDuration,
+    wait: DurationMillis,
 }
 
 struct QueueSimulation {
     fixture: ShardFixture,
     buyer_count: u64,
-    opened_at: LogTime,
-    admission_duration: LogDuration,
-    actions: BTreeSet<(LogTime, ScheduledAction)>,
+    opened_at: UnixMillis,
+    admission_duration: DurationMillis,
+    actions: BTreeSet<(UnixMillis, ScheduledAction)>,
     /// The buyer and time of each admission. A buyer can be admitted twice, if no unit was free at the end of
     /// the first admission.
-    admissions: BTreeSet<(u64, LogTime)>,
+    admissions: BTreeSet<(u64, UnixMillis)>,
     /// The no-shows that still have a slot, oldest first.
-    no_shows: VecDeque<(u64, LogTime)>,
-    longest_no_show: LogDuration,
+    no_shows: VecDeque<(u64, UnixMillis)>,
+    longest_no_show: DurationMillis,
     estimates: Vec<WaitEstimate>,
 }
 
 impl QueueSimulation {
     fn new(units: u64, settings: QueueSettings) -> QueueSimulation {
-        let mut fixture = ShardFixture::with_terms(units, LogDuration::from_secs(600), PaymentMode::External)
-            .with_latest_rules();
+        let mut fixture =
+            ShardFixture::with_terms(units, DurationMillis::from_secs(600), PaymentMode::External)
+                .with_latest_state_machine();
         let (buyer_count, admission_duration, opened_at) =
             (5 * units, settings.admission_duration, fixture.now);
         let joins =
@@ -101,7 +104,7 @@ impl QueueSimulation {
             actions: [(opened_at, ScheduledAction::SampleEstimates)].into(),
             admissions: BTreeSet::new(),
             no_shows: VecDeque::new(),
-            longest_no_show: LogDuration(0),
+            longest_no_show: DurationMillis(0),
             estimates: Vec::new(),
         };
         simulation.record_admissions_and_no_shows();
@@ -136,7 +139,8 @@ impl QueueSimulation {
             // Multiplying uniform random factors gives the long tail of real checkout times.
             let millis =
                 15_000 + (3..6).map(|factor| 1 + deterministic_random(number, factor, 80)).product::<u64>();
-            self.actions.insert((self.fixture.now.after(LogDuration(millis)), ScheduledAction::Pay(number)));
+            self.actions
+                .insert((self.fixture.now.after(DurationMillis(millis)), ScheduledAction::Pay(number)));
         }
         self.record_admissions_and_no_shows();
         true
@@ -202,7 +206,7 @@ impl QueueSimulation {
                 self.no_shows.push_back((number, now));
             } else {
                 self.actions.insert((
-                    now.after(LogDuration(2_000 + deterministic_random(number, 1, 28_000))),
+                    now.after(DurationMillis(2_000 + deterministic_random(number, 1, 28_000))),
                     ScheduledAction::Reserve(number),
                 ));
             }
@@ -220,7 +224,7 @@ impl QueueSimulation {
     /// were never admitted.
     fn median_error(&self, select: impl Fn(&WaitEstimate) -> bool) -> f64 {
         let error = |estimate: &WaitEstimate| {
-            let later = (estimate.buyer, estimate.sampled_at)..(estimate.buyer, LogTime::NEVER);
+            let later = (estimate.buyer, estimate.sampled_at)..(estimate.buyer, UnixMillis::NEVER);
             let actual = self.admissions.range(later).next()?.1.since(estimate.sampled_at).0.max(1);
             Some(100.0 * estimate.wait.0.abs_diff(actual) as f64 / actual as f64)
         };

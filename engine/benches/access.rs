@@ -10,10 +10,10 @@ use engine::command::{AdjustStock, PutProduct, SaveProduct};
 use engine::waiting_lists::{
     BeaconRound, DrawSettings, JoinRequest, QueueSettings, SaleMode, WaitingListCommand, WaitingListName,
 };
-use engine::{AdjustmentId, Command, LogDuration, PaymentMode, ProductDetails, Query, Refusal, limits};
+use engine::{AdjustmentId, Command, DurationMillis, PaymentMode, ProductDetails, Query, Refusal, limits};
 use harness::fixture::{parse_text, splitmix64};
 use harness::queue::{
-    GROUP, PRODUCT, access_command, buyer_id, join_command, queue_settings, set_mode_command,
+    GROUP, PRODUCT, buyer_id, join_command, queue_settings, set_mode_command, waiting_list_command,
 };
 use harness::{
     BATCH_SIZE, BuyerMix, DAY, Options, ROUNDS, Reporter, SHARD, ShardFixture, Timing, resident_bytes,
@@ -36,7 +36,7 @@ fn main() {
 }
 
 fn measure_shuffle(report: &Reporter, buyers: u64) -> ShardFixture {
-    let mut fixture = ShardFixture::new(DAY).with_latest_rules();
+    let mut fixture = ShardFixture::new(DAY).with_latest_state_machine();
     let opening = fixture.now.after(DAY);
     fixture.execute([set_mode_command(SaleMode::Queue(QueueSettings {
         opens_at: Some(opening),
@@ -51,7 +51,8 @@ fn measure_shuffle(report: &Reporter, buyers: u64) -> ShardFixture {
     join_all(&mut fixture, BATCH_SIZE..buyers, &JoinRequest::Queue(parse_text(GROUP)));
     report_bytes("a waiting buyer, resident");
     fixture.now = opening;
-    let first = fixture.execute([access_command(WaitingListCommand::Shuffle { queue: 0, seed: [7; 16] })]);
+    let first =
+        fixture.execute([waiting_list_command(WaitingListCommand::Shuffle { queue: 0, seed: [7; 16] })]);
     report_job(report, &format!("shuffle {buyers}"), &finish_job(&mut fixture, first));
     report_bytes("a waiting buyer after the shuffle, resident");
     fixture
@@ -115,10 +116,11 @@ fn compare_operations(
 }
 
 fn measure_draw(report: &Reporter, buyers: u64) {
-    let mut fixture = ShardFixture::with_terms(buyers / 100, DAY, PaymentMode::External).with_latest_rules();
+    let mut fixture =
+        ShardFixture::with_terms(buyers / 100, DAY, PaymentMode::External).with_latest_state_machine();
     let closes_at = fixture.now.after(DAY);
     let beacon =
-        BeaconRound { chain_hash: [1; 32], round: 1, due_at: closes_at.after(LogDuration::from_secs(60)) };
+        BeaconRound { chain_hash: [1; 32], round: 1, due_at: closes_at.after(DurationMillis::from_secs(60)) };
     fixture.execute([set_mode_command(SaleMode::Draw(DrawSettings {
         opens_at: None,
         closes_at,
@@ -134,8 +136,8 @@ fn measure_draw(report: &Reporter, buyers: u64) {
     );
     fixture.now = closes_at;
     fixture.execute([
-        access_command(WaitingListCommand::CommitDraw { draw: 0, commitment: [3; 32] }),
-        access_command(WaitingListCommand::RevealDraw { draw: 0, signature: [4; 48] }),
+        waiting_list_command(WaitingListCommand::CommitDraw { draw: 0, commitment: [3; 32] }),
+        waiting_list_command(WaitingListCommand::RevealDraw { draw: 0, signature: [4; 48] }),
     ]);
     let mut ranking: Vec<u32> =
         (0..buyers.try_into().expect("a draw has at most two million entries")).collect();
@@ -144,7 +146,7 @@ fn measure_draw(report: &Reporter, buyers: u64) {
         .step_by(limits::DRAW_ALLOCATION_ENTRIES_MAX)
         .zip(ranking.chunks(limits::DRAW_ALLOCATION_ENTRIES_MAX));
     let allocate = |(start, part): (u32, &[u32])| {
-        fixture.execute([access_command(WaitingListCommand::AllocateDraw {
+        fixture.execute([waiting_list_command(WaitingListCommand::AllocateDraw {
             draw: 0,
             start,
             entries: part.into(),
@@ -154,7 +156,7 @@ fn measure_draw(report: &Reporter, buyers: u64) {
 }
 
 fn measure_restock(report: &Reporter, buyers: u64) {
-    let mut fixture = ShardFixture::with_terms(0, DAY, PaymentMode::External).with_latest_rules();
+    let mut fixture = ShardFixture::with_terms(0, DAY, PaymentMode::External).with_latest_state_machine();
     let (product, units) = (parse_text(PRODUCT), buyers / 10);
     let terms = fixture.shard.product(&product).expect("the product exists").terms;
     let put = PutProduct { product: product.clone(), terms, if_revision: None };

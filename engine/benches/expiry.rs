@@ -7,14 +7,14 @@
 
 mod harness;
 
-use engine::{Batch, INITIAL_RULES_VERSION, LogDuration, LogTime, limits};
+use engine::{Batch, DurationMillis, INITIAL_STATE_MACHINE_VERSION, UnixMillis, limits};
 use harness::{BATCH_SIZE, BuyerMix, Options, ROUNDS, Reporter, ShardFixture, Timing};
 
 /// The same allocator as the server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const HOLD_DURATION: LogDuration = LogDuration::from_secs(600);
+const HOLD_DURATION: DurationMillis = DurationMillis::from_secs(600);
 
 fn main() {
     let options = Options::from_args();
@@ -64,12 +64,15 @@ fn filled_fixture(holds: u64, instants: u64) -> ShardFixture {
 }
 
 /// Advances time to `end` in slices. Returns the total time and the time of the longest slice.
-fn advance_time_in_slices(fixture: &mut ShardFixture, end: LogTime) -> (Timing, Timing) {
+fn advance_time_in_slices(fixture: &mut ShardFixture, end: UnixMillis) -> (Timing, Timing) {
     let (mut sum, mut longest) = (Timing::default(), Timing::default());
     while fixture.now < end {
         let now = fixture.shard.capped_batch_time(end, limits::DUE_TIMERS_MAX);
-        let timing =
-            fixture.apply(&Batch { now, rules_version: INITIAL_RULES_VERSION, proposals: Vec::new() });
+        let timing = fixture.apply(&Batch {
+            now,
+            state_machine_version: INITIAL_STATE_MACHINE_VERSION,
+            proposals: Vec::new(),
+        });
         sum = sum + timing;
         longest = longest.max(timing);
     }

@@ -3,10 +3,10 @@
 #![allow(dead_code, reason = "each target uses only some entry points")]
 
 use engine::archive::{ArchiveTotals, ArchivedOrder};
-use engine::command::{ActivateRules, InitShard};
+use engine::command::{InitShard, UpgradeStateMachine};
 use engine::{
-    Batch, Command, EventBlock, INITIAL_RULES_VERSION, LogTime, MAX_RULES_VERSION, Proposal, Shard, ShardId,
-    SnapshotLoader, codec,
+    Batch, Command, EventBlock, INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION, Proposal, Shard,
+    ShardId, SnapshotLoader, UnixMillis, codec,
 };
 
 /// The shard id that snapshots are loaded for.
@@ -53,9 +53,14 @@ pub(crate) fn decode_archived_order(bytes: &[u8]) -> Option<ArchivedOrder> {
 pub(crate) fn apply_to_new_shard(batch: &Batch) {
     let mut shard = Shard::new(SHARD);
     let init = Proposal::new(Command::InitShard(InitShard { secret: [5; 16] }));
-    let activate = Proposal::new(Command::ActivateRules(ActivateRules { version: MAX_RULES_VERSION }));
-    let setup =
-        Batch { now: LogTime(1), rules_version: INITIAL_RULES_VERSION, proposals: vec![init, activate] };
+    let activate = Proposal::new(Command::UpgradeStateMachine(UpgradeStateMachine {
+        version: MAX_STATE_MACHINE_VERSION,
+    }));
+    let setup = Batch {
+        now: UnixMillis(1),
+        state_machine_version: INITIAL_STATE_MACHINE_VERSION,
+        proposals: vec![init, activate],
+    };
     let (mut outcomes, mut events) = (Vec::new(), Vec::new());
     shard.apply(&setup, &mut outcomes, &mut events);
     shard.apply(batch, &mut outcomes, &mut events);

@@ -22,12 +22,12 @@ pub use state::erasures::ErasedBuyers;
 pub use types::{
     AccountName, AdjustmentId, AdjustmentReason, AmountLimits, Batch, BuyerId, ChargeKind, ChargeLine,
     Command, CommandResult, CommandSuccess, ConflictState, ConsumerName, Currency, CustomerId, DeclineCode,
-    DisputeCode, DisputeId, EditReservation, EmailAddress, Event, EventBlock, EventId, EventPayload, GroupId,
-    INITIAL_RULES_VERSION, IdempotencyFingerprint, IdempotencyScope, ImageUrl, IntentId, InvalidField,
-    InvalidMetadata, LogDuration, LogTime, LongText, MAX_RULES_VERSION, Metadata, MetadataPatch, Money,
-    NextAction, OperatorMessage, OrderId, Outcome, PaymentMethod, PaymentMode, PaymentReference,
+    DisputeCode, DisputeId, DurationMillis, EditReservation, EmailAddress, Event, EventBlock, EventId,
+    EventPayload, GroupId, INITIAL_STATE_MACHINE_VERSION, IdempotencyFingerprint, IdempotencyScope, ImageUrl,
+    IntentId, InvalidField, InvalidMetadata, LongText, MAX_STATE_MACHINE_VERSION, Metadata, MetadataPatch,
+    Money, NextAction, OperatorMessage, OrderId, Outcome, PaymentMethod, PaymentMode, PaymentReference,
     ProductDetails, ProductFilter, ProductId, ProductName, ProductStatus, Proposal, ProviderEventId,
     ProviderRefundId, Query, RefundId, Refusal, ReservationId, ReturnId, ReturnUrl, Revenue, SaleTerms,
-    SalesStats, ShardId, ShardResponse, ShopReference, Sku, Stock, SubmitError, archive, command, lane,
-    limits, policy, saga, view, waiting_lists,
+    SalesStats, ShardId, ShardResponse, ShopReference, Sku, Stock, SubmitError, UnixMillis, archive, command,
+    lane, limits, policy, saga, view, waiting_lists,
 };

@@ -1,6 +1,6 @@
 //! The state machine of one shard, a partition of the products that is replicated as one Raft group.
 //!
-//! A batch is the commands of one log entry, and log time is the leader's timestamp on it. The rules version
+//! A batch is the commands of one log entry, and log time is the leader's timestamp on it. The state machine version
 //! fixes how commands are applied, so that replicas agree during a rolling upgrade.
 
 mod admission;
@@ -41,11 +41,11 @@ use crate::state::saga::Sagas;
 use crate::state::stats::StatsByProduct;
 use crate::state::timers::ReservationTimers;
 use crate::state::waiting_lists::WaitingLists;
-use crate::types::command::NodeRegister;
+use crate::types::command::CasRegister;
 use crate::types::view::ProductView;
 use crate::types::{
-    AccountName, EventBlock, INITIAL_RULES_VERSION, LogTime, MAX_RULES_VERSION, ProductId, SalesStats,
-    ShardId,
+    AccountName, EventBlock, INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION, ProductId, SalesStats,
+    ShardId, UnixMillis,
 };
 
 /// The state of one shard. An unpaid reservation takes about 200 bytes with its indexes, timer and buyer, and
@@ -54,10 +54,10 @@ use crate::types::{
 /// Only [`Shard::apply`] changes it. Equal batches produce equal states, which [`Shard::state_hash`] can verify.
 pub struct Shard {
     pub(crate) id: ShardId,
-    pub(crate) now: LogTime,
-    pub(crate) rules_version: u16,
-    /// The newest rules version that this replica supports. Not replicated.
-    pub(crate) max_rules_version: u16,
+    pub(crate) now: UnixMillis,
+    pub(crate) state_machine_version: u16,
+    /// The newest state machine version that this replica supports. Not replicated.
+    pub(crate) max_state_machine_version: u16,
     /// The key for hashing client-controlled input. `None` until the shard is initialized.
     pub(crate) secret: Option<[u8; 16]>,
     pub(crate) event_sequence: u64,
@@ -87,9 +87,9 @@ pub struct Shard {
     /// The queues (waiting rooms), waitlists and draws (lotteries), which decide who may reserve.
     pub(crate) waiting_lists: WaitingLists,
     /// For each payment provider account, the time up to which its events have been handled.
-    pub(crate) provider_cursors: BTreeMap<AccountName, LogTime>,
+    pub(crate) provider_cursors: BTreeMap<AccountName, UnixMillis>,
     /// A compare-and-set value that the shard stores for the node and does not interpret.
-    pub(crate) cas_value: NodeRegister,
+    pub(crate) cas_value: CasRegister,
     pub(crate) stats: StatsByProduct,
     /// The sum of all object digests. A changed product's digest is updated at the end of the batch.
     pub(crate) digest: DigestSum,
@@ -100,9 +100,9 @@ impl Shard {
     pub fn new(id: ShardId) -> Shard {
         Shard {
             id,
-            now: LogTime::default(),
-            rules_version: INITIAL_RULES_VERSION,
-            max_rules_version: MAX_RULES_VERSION,
+            now: UnixMillis::default(),
+            state_machine_version: INITIAL_STATE_MACHINE_VERSION,
+            max_state_machine_version: MAX_STATE_MACHINE_VERSION,
             secret: None,
             event_sequence: 0,
             products: Products::default(),
@@ -122,17 +122,17 @@ impl Shard {
             tombstones: Tombstones::default(),
             waiting_lists: WaitingLists::default(),
             provider_cursors: BTreeMap::new(),
-            cas_value: NodeRegister::default(),
+            cas_value: CasRegister::default(),
             stats: StatsByProduct::default(),
             digest: DigestSum::default(),
         }
     }
 
-    /// Overrides [`MAX_RULES_VERSION`] as the newest supported rules version, so that tests can simulate
+    /// Overrides [`MAX_STATE_MACHINE_VERSION`] as the newest supported state machine version, so that tests can simulate
     /// rolling upgrades.
     #[must_use]
-    pub fn with_max_rules(self, version: u16) -> Shard {
-        Shard { max_rules_version: version, ..self }
+    pub fn with_max_state_machine_version(self, version: u16) -> Shard {
+        Shard { max_state_machine_version: version, ..self }
     }
 
     pub fn id(&self) -> ShardId {
@@ -140,12 +140,12 @@ impl Shard {
     }
 
     /// Returns the log time of the last batch.
-    pub fn now(&self) -> LogTime {
+    pub fn now(&self) -> UnixMillis {
         self.now
     }
 
-    pub fn rules_version(&self) -> u16 {
-        self.rules_version
+    pub fn state_machine_version(&self) -> u16 {
+        self.state_machine_version
     }
 
     /// Returns the key used to hash client-controlled input, or `None` before initialization.
@@ -159,17 +159,17 @@ impl Shard {
     }
 
     /// Returns the time up to which the provider's events for `account` have been handled.
-    pub fn provider_cursor(&self, account: &AccountName) -> Option<LogTime> {
+    pub fn provider_cursor(&self, account: &AccountName) -> Option<UnixMillis> {
         self.provider_cursors.get(account).copied()
     }
 
-    pub fn cas_value(&self) -> &NodeRegister {
+    pub fn cas_value(&self) -> &CasRegister {
         &self.cas_value
     }
 
     /// Returns the state hash in O(1). It depends only on the content and is maintained incrementally.
     pub fn state_hash(&self) -> u64 {
-        scalars_digest(self.now, self.rules_version, self.secret, self.event_sequence)
+        scalars_digest(self.now, self.state_machine_version, self.secret, self.event_sequence)
             .wrapping_add(self.digest.sum())
     }
 
@@ -206,14 +206,14 @@ impl Shard {
 
 /// Returns the contribution of the shard's scalar fields to the state hash.
 pub(crate) fn scalars_digest(
-    now: LogTime,
-    rules_version: u16,
+    now: UnixMillis,
+    state_machine_version: u16,
     secret: Option<[u8; 16]>,
     event_sequence: u64,
 ) -> u64 {
     let mix = DigestMixer::new(DigestKind::Scalars)
         .mix_u64(now.0)
-        .mix_u64(u64::from(rules_version))
+        .mix_u64(u64::from(state_machine_version))
         .mix_u64(event_sequence);
     secret.map_or(mix, |secret| mix.mix_id(secret)).finish()
 }

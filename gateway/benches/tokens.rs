@@ -10,14 +10,14 @@ mod identity_provider;
 
 use std::time::Duration;
 
-use engine::LogTime;
+use engine::UnixMillis;
 use gateway::jwt::{ClaimsPolicy, JwtVerifier, KeySet};
 use rustix::time::{ClockId, clock_gettime};
 use serde_json::json;
 
 const TOKEN_COUNT: u32 = 500;
 /// An arbitrary time in 2026.
-const NOW: LogTime = LogTime(1_790_000_000_000);
+const NOW: UnixMillis = UnixMillis(1_790_000_000_000);
 
 fn main() {
     let mut keys = KeySet::default();

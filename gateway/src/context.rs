@@ -24,7 +24,7 @@ use crate::limits::{BatchCapacity, Limiter};
 use crate::metrics::Metrics;
 use crate::problem::Problem;
 use crate::sale_page::SalePageState;
-use crate::stream_ticket::{StreamUrlKeys, StreamUrlSigner};
+use crate::stream_ticket::{StreamTicketKeys, StreamUrlSigner};
 use crate::streams::StreamHub;
 use crate::time;
 
@@ -55,7 +55,7 @@ pub(crate) struct HandlerState<P> {
     /// The hosted sale page.
     pub(crate) sale_page: SalePageState,
     /// Each shard's key for signing stream URLs.
-    pub(crate) stream_url_keys: StreamUrlKeys,
+    pub(crate) stream_url_keys: StreamTicketKeys,
     pub(crate) request_timeout: Duration,
     pub(crate) body_bytes_max: usize,
     /// Limits concurrent payment provider webhooks, whose bodies are large and are read before the sender is

@@ -20,7 +20,7 @@ use crate::metrics::Metrics;
 use crate::routes::{CONCURRENT_WEBHOOKS_MAX, RouteSet, build_fast_path_handler, router};
 use crate::sale_page::SalePageState;
 use crate::server::ConnectionConfig;
-use crate::stream_ticket::StreamUrlKeys;
+use crate::stream_ticket::StreamTicketKeys;
 use crate::streams::StreamHub;
 
 /// The HTTP API of a node.
@@ -51,7 +51,7 @@ impl<I: Inventory, L: ListReader, C: ClusterAdmin, P: PaymentProvider> Gateway<I
         ));
         let context = HandlerContext::new(HandlerState {
             cluster_name: config.cluster_name,
-            stream_url_keys: StreamUrlKeys::new(backend.inventory.shard_count()),
+            stream_url_keys: StreamTicketKeys::new(backend.inventory.shard_count()),
             streams: StreamHub::new(config.streams_max, metrics.streams.clone()),
             group_status_cache: GroupStatusCache::default(),
             sale_page: SalePageState::new(config.sale_page, &config.assets),

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::fmt;
 
 use bytes::Bytes;
-use engine::{LogTime, Metadata};
+use engine::{Metadata, UnixMillis};
 use serde::ser::{Serialize, Serializer};
 
 /// Serializes a value as a string, using its `Display` implementation.
@@ -26,7 +26,7 @@ impl Serialize for MetadataJson<'_> {
 
 /// Serializes a time as RFC 3339 in UTC, with milliseconds.
 #[derive(Clone, Copy)]
-pub(crate) struct Timestamp(pub(crate) LogTime);
+pub(crate) struct Timestamp(pub(crate) UnixMillis);
 
 impl fmt::Display for Timestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

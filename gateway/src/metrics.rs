@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use engine::LogTime;
+use engine::UnixMillis;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -26,7 +26,7 @@ const STATUS_CLASSES: [&str; 5] = ["1xx", "2xx", "3xx", "4xx", "5xx"];
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics {
     /// When the metrics were created, which is the time that all counters count from.
-    pub(crate) started_at: LogTime,
+    pub(crate) started_at: UnixMillis,
     attempts: AttemptOutcomeCounters,
     webhooks: Family<OutcomeLabels, Counter>,
     challenges: Family<OutcomeLabels, Counter>,

@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use engine::view::{ProductView, ReservationView};
-use engine::{BuyerId, LogDuration, LogTime, ProductId, ReservationId, ShardId};
+use engine::{BuyerId, DurationMillis, ProductId, ReservationId, ShardId, UnixMillis};
 use ring::hmac;
 use subtle::ConstantTimeEq;
 use uuid::Uuid;
@@ -17,13 +17,13 @@ use crate::event_cursor::HistoryId;
 use crate::time;
 
 /// Maximum lifetime of a ticket in a URL. It is short because URLs end up in logs.
-const URL_TICKET_TTL: LogDuration = LogDuration::from_secs(60);
+const URL_TICKET_TTL: DurationMillis = DurationMillis::from_secs(60);
 /// A URL ticket's expiry advances in steps of this size from the resource's creation time, so that an
 /// idempotent replay within the same step returns the same URL.
-const EXPIRY_STEP: LogDuration = LogDuration::from_secs(10);
+const EXPIRY_STEP: DurationMillis = DurationMillis::from_secs(10);
 /// Lifetime of a ticket for reconnecting. It can be long because the ticket never appears in a URL and is
 /// only sent on an authorized stream.
-const RESUME_TICKET_TTL: LogDuration = LogDuration::from_secs(24 * 3_600);
+const RESUME_TICKET_TTL: DurationMillis = DurationMillis::from_secs(24 * 3_600);
 /// Length of a ticket's signature: HMAC-SHA256 truncated to 128 bits.
 const SIGNATURE_BYTES: usize = 16;
 /// Length of a ticket before its signature: one byte for the audience and eight for the expiry.
@@ -51,7 +51,7 @@ impl ResponseAudience {
 }
 
 /// Per-shard ticket signing keys, each cached on first use. All nodes have the same keys.
-pub(crate) struct StreamUrlKeys(Box<[OnceLock<hmac::Key>]>);
+pub(crate) struct StreamTicketKeys(Box<[OnceLock<hmac::Key>]>);
 
 /// Resource that a ticket grants access to.
 #[derive(Clone, Copy)]
@@ -60,9 +60,9 @@ pub(crate) enum StreamTicketSubject<'a> {
     Reservation(ReservationId),
 }
 
-impl StreamUrlKeys {
-    pub(crate) fn new(shard_count: u16) -> StreamUrlKeys {
-        StreamUrlKeys((0..shard_count).map(|_| OnceLock::new()).collect())
+impl StreamTicketKeys {
+    pub(crate) fn new(shard_count: u16) -> StreamTicketKeys {
+        StreamTicketKeys((0..shard_count).map(|_| OnceLock::new()).collect())
     }
 
     pub(crate) fn has_key(&self, shard: ShardId) -> bool {
@@ -84,7 +84,7 @@ impl StreamUrlKeys {
     }
 
     /// Returns a signer for URL tickets issued at `now`.
-    pub(crate) fn url_signer(&self, now: LogTime) -> StreamUrlSigner<'_> {
+    pub(crate) fn url_signer(&self, now: UnixMillis) -> StreamUrlSigner<'_> {
         StreamUrlSigner { keys: Some(self), now }
     }
 
@@ -101,7 +101,7 @@ impl StreamUrlKeys {
         &self,
         subject: StreamTicketSubject<'_>,
         audience: ResponseAudience,
-        expires_at: LogTime,
+        expires_at: UnixMillis,
     ) -> Option<TicketBytes> {
         let mut ticket = [0; PAYLOAD_BYTES + SIGNATURE_BYTES];
         let (head, signature) = ticket.split_at_mut(PAYLOAD_BYTES);
@@ -118,7 +118,7 @@ impl StreamUrlKeys {
         let (head, signature) = bytes.get(..length)?.split_at_checked(PAYLOAD_BYTES)?;
         let is_signed = bool::from(signature.ct_eq(&self.signature(subject, head)?));
         let (audience, expires_at) = head.split_first()?;
-        let expires_at = LogTime(u64::from_be_bytes(expires_at.try_into().ok()?));
+        let expires_at = UnixMillis(u64::from_be_bytes(expires_at.try_into().ok()?));
         let audience = if *audience == 1 { ResponseAudience::Buyer } else { ResponseAudience::Observer };
         (is_signed && time::now() < expires_at).then_some(audience)
     }
@@ -152,13 +152,13 @@ impl StreamUrlKeys {
 /// Builder of stream URLs with signed tickets.
 pub(crate) struct StreamUrlSigner<'a> {
     /// `None` disables signing.
-    keys: Option<&'a StreamUrlKeys>,
-    now: LogTime,
+    keys: Option<&'a StreamTicketKeys>,
+    now: UnixMillis,
 }
 
 impl StreamUrlSigner<'_> {
     /// Signer that produces no URLs.
-    pub(crate) const NONE: StreamUrlSigner<'static> = StreamUrlSigner { keys: None, now: LogTime(0) };
+    pub(crate) const NONE: StreamUrlSigner<'static> = StreamUrlSigner { keys: None, now: UnixMillis(0) };
 
     pub(crate) fn stock_url(&self, product: &ProductView) -> Option<String> {
         let expires_at = url_ticket_expiry(product.created_at, self.now);
@@ -188,17 +188,17 @@ impl StreamUrlSigner<'_> {
 }
 
 /// Returns the expiry of a URL ticket issued at `now` for a resource created at `created_at`.
-fn url_ticket_expiry(created_at: LogTime, now: LogTime) -> LogTime {
+fn url_ticket_expiry(created_at: UnixMillis, now: UnixMillis) -> UnixMillis {
     let steps = now.since(created_at).0 / EXPIRY_STEP.0;
-    created_at.after(LogDuration(steps * EXPIRY_STEP.0)).after(URL_TICKET_TTL)
+    created_at.after(DurationMillis(steps * EXPIRY_STEP.0)).after(URL_TICKET_TTL)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn keys_from_byte(key: u8) -> StreamUrlKeys {
-        let keys = StreamUrlKeys::new(1);
+    fn keys_from_byte(key: u8) -> StreamTicketKeys {
+        let keys = StreamTicketKeys::new(1);
         keys.set_key(ShardId(0), &[key; 32]);
         keys
     }
@@ -218,7 +218,7 @@ mod tests {
             assert_eq!(keys_from_byte(7).verify(reservation_subject(2), &ticket), None);
             assert_eq!(keys_from_byte(7).verify(stock, &ticket), None);
             assert_eq!(keys_from_byte(8).verify(reservation_subject(1), &ticket), None);
-            assert_eq!(StreamUrlKeys::new(1).verify(reservation_subject(1), &ticket), None);
+            assert_eq!(StreamTicketKeys::new(1).verify(reservation_subject(1), &ticket), None);
         }
     }
 
@@ -244,7 +244,7 @@ mod tests {
             "a re-created cluster has another id"
         );
         assert_ne!(keys_from_byte(7).history_id("restored"), Some(history));
-        assert_eq!(StreamUrlKeys::new(1).history_id("shop"), None);
+        assert_eq!(StreamTicketKeys::new(1).history_id("shop"), None);
     }
 
     #[test]
@@ -270,10 +270,10 @@ mod tests {
 
     #[test]
     fn url_ticket_expires_within_a_minute() {
-        let created_at = LogTime(1_000_000);
+        let created_at = UnixMillis(1_000_000);
         for (age, ttl) in [(0, 60_000), (9_999, 50_001), (10_000, 60_000), (3_605_000, 55_000)] {
-            let now = LogTime(created_at.0 + age);
-            assert_eq!(url_ticket_expiry(created_at, now).since(now), LogDuration(ttl), "{age}");
+            let now = UnixMillis(created_at.0 + age);
+            assert_eq!(url_ticket_expiry(created_at, now).since(now), DurationMillis(ttl), "{age}");
         }
         let expired = keys_from_byte(7)
             .sign(reservation_subject(1), ResponseAudience::Buyer, time::now())

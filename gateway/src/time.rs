@@ -1,31 +1,31 @@
-//! Wall-clock time and its API format, RFC 3339 in UTC. A [`LogTime`] is milliseconds since the Unix epoch.
+//! Wall-clock time and its API format, RFC 3339 in UTC. A [`UnixMillis`] is milliseconds since the Unix epoch.
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use engine::LogTime;
+use engine::UnixMillis;
 
 /// The latest time that RFC 3339 can represent: the end of the year 9999.
-const RFC3339_MAX: LogTime = LogTime(253_402_300_799_999);
+const RFC3339_MAX: UnixMillis = UnixMillis(253_402_300_799_999);
 
 /// Returns this node's wall-clock time, for uses such as ids and `Retry-After`. Sale windows and reservation
 /// expiry use the timestamps in the Raft log instead.
-pub(crate) fn now() -> LogTime {
-    LogTime(u64::try_from(telemetry::wall_clock::now().as_millis()).unwrap_or(u64::MAX))
+pub(crate) fn now() -> UnixMillis {
+    UnixMillis(u64::try_from(telemetry::wall_clock::now().as_millis()).unwrap_or(u64::MAX))
 }
 
 /// Parses an RFC 3339 time with any offset.
-pub(crate) fn parse(text: &str) -> Option<LogTime> {
+pub(crate) fn parse(text: &str) -> Option<UnixMillis> {
     if let Ok(time) = text.parse::<jiff::Timestamp>() {
-        return u64::try_from(time.as_millisecond()).ok().map(LogTime);
+        return u64::try_from(time.as_millisecond()).ok().map(UnixMillis);
     }
     // jiff's range ends on 9999-12-30, and clients use the last day of 9999 to mean "never".
     let time = humantime::parse_rfc3339(text).ok()?;
     let millis = time.duration_since(UNIX_EPOCH).ok()?.as_millis();
-    u64::try_from(millis).ok().map(LogTime)
+    u64::try_from(millis).ok().map(UnixMillis)
 }
 
 /// Formats a time with millisecond precision.
-pub(crate) fn format(time: LogTime) -> humantime::Rfc3339Timestamp {
+pub(crate) fn format(time: UnixMillis) -> humantime::Rfc3339Timestamp {
     humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(time.min(RFC3339_MAX).0))
 }
 
@@ -35,16 +35,16 @@ mod tests {
 
     #[test]
     fn format_and_parse_round_trip() {
-        let time = LogTime(1_763_856_000_123);
+        let time = UnixMillis(1_763_856_000_123);
         assert_eq!(format(time).to_string(), "2025-11-23T00:00:00.123Z");
         assert_eq!(parse("2025-11-23T00:00:00.123Z"), Some(time));
-        assert_eq!(parse("2025-11-23T00:00:00Z"), Some(LogTime(1_763_856_000_000)));
+        assert_eq!(parse("2025-11-23T00:00:00Z"), Some(UnixMillis(1_763_856_000_000)));
     }
 
     #[test]
     fn offsets_are_converted_to_utc() {
         for text in ["2025-11-23T01:00:00+01:00", "2025-11-22t18:30:00.000-05:30", "2025-11-23 00:00:00z"] {
-            assert_eq!(parse(text), Some(LogTime(1_763_856_000_000)), "{text}");
+            assert_eq!(parse(text), Some(UnixMillis(1_763_856_000_000)), "{text}");
         }
         assert_eq!(parse("9999-12-31T23:59:59.999Z"), Some(RFC3339_MAX));
     }
@@ -59,6 +59,6 @@ mod tests {
 
     #[test]
     fn format_clamps_to_year_9999() {
-        assert_eq!(format(LogTime::NEVER).to_string(), "9999-12-31T23:59:59.999Z");
+        assert_eq!(format(UnixMillis::NEVER).to_string(), "9999-12-31T23:59:59.999Z");
     }
 }

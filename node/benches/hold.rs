@@ -9,8 +9,8 @@
 
 use engine::command::{PutProduct, Reserve};
 use engine::{
-    Batch, Command, IdempotencyScope, LogDuration, LogTime, Money, OrderId, PaymentMode, ReservationId,
-    SaleTerms, Shard, ShardId, codec,
+    Batch, Command, DurationMillis, IdempotencyScope, Money, OrderId, PaymentMode, ReservationId, SaleTerms,
+    Shard, ShardId, UnixMillis, codec,
 };
 use node::shard::clock::{ClockReading, NodeTime};
 use node::shard::core::{RandomSeeds, ShardCore};
@@ -23,7 +23,7 @@ use rustix::time::{ClockId, clock_gettime};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const START_TIME: LogTime = LogTime(1_795_737_600_000);
+const START_TIME: UnixMillis = UnixMillis(1_795_737_600_000);
 const SECRET: ShardSecret = ShardSecret([7; 16]);
 const LEADER_TERM: LeaderTerm = LeaderTerm { term: 1, node: 1 };
 const CHUNK_SIZE: u64 = 1_000;
@@ -115,7 +115,7 @@ impl Bench {
     fn execute(&mut self, ops: Vec<ShardOp>) -> Vec<LeaderReply> {
         let (reading, mut actions) = (self.clock_reading, Vec::new());
         let sent_at = self.core.log_time(reading);
-        let not_after = sent_at.after(LogDuration::from_secs(5));
+        let not_after = sent_at.after(DurationMillis::from_secs(5));
         let request = |op: &ShardOp| {
             let op = op.fingerprinted(SECRET);
             LeaderRequest { op, leader_term: LEADER_TERM, sent_at, not_after }
@@ -188,8 +188,8 @@ fn put_product_command() -> Command {
         stock: 100_000_000,
         max_per_buyer: 2,
         max_per_buyer_in_group: None,
-        hold_duration: LogDuration::from_secs(600),
-        opens_at: LogTime(0),
+        hold_duration: DurationMillis::from_secs(600),
+        opens_at: UnixMillis(0),
         closes_at: None,
         payment_mode: PaymentMode::External,
         lane_count: 1,

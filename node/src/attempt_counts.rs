@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
-use engine::{LogTime, codec};
+use engine::{UnixMillis, codec};
 use futures_util::future::join_all;
 use raft::peer::Refusal;
 use raft::types::NodeId;
@@ -22,7 +22,7 @@ const PEER_TIMEOUT: Duration = Duration::from_millis(250);
 /// The reservation and purchase requests that one node has answered since it started.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AttemptCounts {
-    pub started_at: LogTime,
+    pub started_at: UnixMillis,
     pub outcomes: BTreeMap<String, u64>,
     /// Requests per latency bucket. The bounds are not sent, so changing them requires a new call kind.
     pub latency_buckets: Vec<u64>,
@@ -30,9 +30,9 @@ pub struct AttemptCounts {
 
 /// Reads this node's counters, which the HTTP layer keeps. Clones share the function.
 #[derive(Clone, Default)]
-pub(crate) struct AttemptCountsReader(Arc<OnceLock<Box<dyn Fn() -> AttemptCounts + Send + Sync>>>);
+pub(crate) struct ReservationAttemptCountsReader(Arc<OnceLock<Box<dyn Fn() -> AttemptCounts + Send + Sync>>>);
 
-impl AttemptCountsReader {
+impl ReservationAttemptCountsReader {
     fn read(&self) -> Option<AttemptCounts> {
         self.0.get().map(|read| read())
     }

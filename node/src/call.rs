@@ -1,6 +1,6 @@
 //! Identifiers of the peer RPCs that are not part of the Raft protocol.
 //!
-//! Log time is the clock that a shard's leader writes into its log. A rules version is a version of the state
+//! Log time is the clock that a shard's leader writes into its log. A state machine version is a version of the state
 //! machine's logic. A journal is the files that hold a shard's events, and a draw is a lottery.
 
 use raft::peer::CallKind;
@@ -19,8 +19,8 @@ pub const REPLICA_REPORT_PAGE: CallKind = CallKind(5);
 pub const STATE_HASHES: CallKind = CallKind(6);
 /// Checks whether the node can accept a leadership transfer: it has disk space and is not shutting down.
 pub const CAN_LEAD: CallKind = CallKind(7);
-/// Fetches the newest rules version that the node supports. Not specific to a shard.
-pub const RULES_VERSION: CallKind = CallKind(8);
+/// Fetches the newest state machine version that the node supports. Not specific to a shard.
+pub const STATE_MACHINE_VERSION: CallKind = CallKind(8);
 /// Fetches from a shard's leader the highest log index that the caller has acknowledged to it.
 pub const MATCH_INDEX: CallKind = CallKind(9);
 /// Fetches events from the replica's journal, or the ranges of events that the journal lacks.
@@ -54,13 +54,13 @@ pub const POLL_CLUSTER_VIEW: CallKind = CallKind(19);
 pub const CONFIRMED_MEMBERS: CallKind = CallKind(20);
 /// Fetches the node's addresses, zone, role and view of the cluster, to plan a cluster change (such as adding
 /// or removing a node). Not specific to a shard.
-pub const NODE_REPORT: CallKind = CallKind(22);
+pub const NODE_PLACEMENT_INFO: CallKind = CallKind(22);
 /// Asks a shard's leader to take the next step in moving its replicas, for the cluster change in progress.
-pub const MOVE_STEP: CallKind = CallKind(23);
+pub const ADVANCE_REPLICA_MOVE: CallKind = CallKind(23);
 /// Asks the leader of shard 0 how far each shard has got in the cluster change in progress.
-pub const MOVE_STAGES: CallKind = CallKind(24);
+pub const REPLICA_MOVE_PROGRESS: CallKind = CallKind(24);
 /// For a product whose stock is split over shards (lanes): requests more units from its coordinator, or
 /// confirmation that every lane is sold out.
-pub const LANE_UNITS: CallKind = CallKind(38);
+pub const REQUEST_LANE_STOCK: CallKind = CallKind(38);
 /// Reads lists, events, archived orders or a backup's files from a node that holds the shard.
 pub const REMOTE_READ: CallKind = CallKind(30);

@@ -141,7 +141,7 @@ pub(crate) fn changed_reservations(events: &[Event]) -> impl Iterator<Item = Res
 #[cfg(test)]
 mod tests {
     use engine::view::{ReservationStatus, ReservationView};
-    use engine::{LogTime, Money, ShardId};
+    use engine::{Money, ShardId, UnixMillis};
     use futures_util::FutureExt;
 
     use super::*;
@@ -162,15 +162,15 @@ mod tests {
                 metadata: Default::default(),
                 reference: None,
                 status: ReservationStatus::Held,
-                created_at: LogTime(1),
-                expires_at: LogTime(2),
+                created_at: UnixMillis(1),
+                expires_at: UnixMillis(2),
                 order: None,
                 pay_by: None,
                 payment: None,
             };
             Event {
                 sequence: number,
-                occurred_at: LogTime(1),
+                occurred_at: UnixMillis(1),
                 payload: EventPayload::Reservation(Box::new(view)),
             }
         };

@@ -50,10 +50,10 @@ pub struct Config {
     pub journal_retention: JournalRetention,
     /// Time after a product is archived at which its orders move to disk. `None` keeps them in memory.
     pub archive_after: Option<Duration>,
-    /// Newest rules version (version of the state machine's logic) that this node supports, normally
-    /// [`engine::MAX_RULES_VERSION`]. Tests override it to simulate an older or newer release during a
+    /// Newest state machine version (version of the state machine's logic) that this node supports, normally
+    /// [`engine::MAX_STATE_MACHINE_VERSION`]. Tests override it to simulate an older or newer release during a
     /// rolling upgrade.
-    pub max_rules_version: u16,
+    pub max_state_machine_version: u16,
 }
 
 /// The properties of a node that determine which shards it may hold.

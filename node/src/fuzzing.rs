@@ -73,7 +73,7 @@ pub(crate) mod random;
 mod tests {
     use allocation_counter::measure;
     use engine::command::InitShard;
-    use engine::{Batch, Command, LogTime, MAX_RULES_VERSION, Proposal};
+    use engine::{Batch, Command, MAX_STATE_MACHINE_VERSION, Proposal, UnixMillis};
 
     use super::random::SeededRng;
     use super::*;
@@ -136,8 +136,8 @@ mod tests {
     #[test]
     fn mutated_entries_decode_safely() {
         let batch = |proposals| Batch {
-            now: LogTime(1_795_737_600_000),
-            rules_version: MAX_RULES_VERSION,
+            now: UnixMillis(1_795_737_600_000),
+            state_machine_version: MAX_STATE_MACHINE_VERSION,
             proposals,
         };
         let init = Proposal::new(Command::InitShard(InitShard { secret: [5; 16] }));

@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::archive::Archive;
-use crate::attempt_counts::AttemptCountsReader;
+use crate::attempt_counts::ReservationAttemptCountsReader;
 use crate::audit::{consistency_check, log_loss_check, report};
 use crate::call;
 use crate::cluster_view::ClusterView;
@@ -43,7 +43,7 @@ pub(crate) struct NodeHandler {
     /// HTTP address for clients.
     pub(crate) http_address: String,
     /// The newest state machine version that this node supports.
-    pub(crate) max_rules_version: u16,
+    pub(crate) max_state_machine_version: u16,
     pub(crate) replicas: Replicas,
     /// The leader and members of every shard, as known to this node.
     pub(crate) cluster_view: ClusterView,
@@ -59,7 +59,7 @@ pub(crate) struct NodeHandler {
     pub(crate) lanes: LanesHandle,
     pub(crate) delivery_status: DeliveryStatus,
     /// Reads the HTTP layer's counters of reservation and purchase requests.
-    pub(crate) attempt_counters: AttemptCountsReader,
+    pub(crate) attempt_counters: ReservationAttemptCountsReader,
     pub(crate) remote_reads: RemoteReadState,
     pub(crate) is_short_of_memory: Arc<AtomicBool>,
     pub(crate) disk_shortage: DiskShortage,
@@ -188,12 +188,12 @@ impl PeerRequestHandler for NodeHandler {
             call::CACHE_CHANGES | call::LOCAL_QUERIES | call::WAITING_LIST_VIEWS | call::DRAW_PROOF => {
                 return self.remote_cache.handle_call(ShardId(shard), kind, &body).await;
             }
-            call::NODE_REPORT | call::MOVE_STEP | call::MOVE_STAGES => {
+            call::NODE_PLACEMENT_INFO | call::ADVANCE_REPLICA_MOVE | call::REPLICA_MOVE_PROGRESS => {
                 return self.coordinator.handle_call(ShardId(shard), kind).await;
             }
-            call::RULES_VERSION => return Ok(codec::encode(&self.max_rules_version).into()),
+            call::STATE_MACHINE_VERSION => return Ok(codec::encode(&self.max_state_machine_version).into()),
             call::CAN_LEAD => return Ok(codec::encode(&self.can_accept_leadership()).into()),
-            call::LANE_UNITS => return self.lanes.handle_call(&body).await,
+            call::REQUEST_LANE_STOCK => return self.lanes.handle_call(&body).await,
             call::ATTEMPT_COUNTS => return self.attempt_counters.handle_call(),
             call::MEMORY_SHORTAGE => {
                 return Ok(codec::encode(&self.is_short_of_memory.load(Ordering::Relaxed)).into());

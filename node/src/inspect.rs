@@ -30,12 +30,12 @@ impl Node {
         self.inspect(shard, engine::Shard::snapshot).await
     }
 
-    /// Returns whether `shard` still runs the initial rules version (version of the state machine's logic),
+    /// Returns whether `shard` still runs the initial state machine version (version of the state machine's logic),
     /// as it does during a rolling upgrade.
-    pub(crate) fn has_initial_rules(&self, shard: ShardId) -> bool {
-        self.replicas
-            .slot(shard)
-            .is_none_or(|slot| slot.stats.active_rules_version() == engine::INITIAL_RULES_VERSION)
+    pub(crate) fn runs_initial_state_machine(&self, shard: ShardId) -> bool {
+        self.replicas.slot(shard).is_none_or(|slot| {
+            slot.stats.active_state_machine_version() == engine::INITIAL_STATE_MACHINE_VERSION
+        })
     }
 
     /// Subscribes to the sequence number of the local replica's newest event.

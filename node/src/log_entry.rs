@@ -83,8 +83,8 @@ mod tests {
     use engine::lane::{LaneTerms, LaneTransfer, SyncLane};
     use engine::saga::{PaymentParams, PaymentTaskReport, ProviderResult};
     use engine::{
-        AdjustmentId, IdempotencyFingerprint, LogDuration, LogTime, Money, OrderId, PaymentMode, Proposal,
-        RefundId, ReservationId, SaleTerms,
+        AdjustmentId, DurationMillis, IdempotencyFingerprint, Money, OrderId, PaymentMode, Proposal,
+        RefundId, ReservationId, SaleTerms, UnixMillis,
     };
 
     use super::*;
@@ -143,9 +143,9 @@ mod tests {
             stock: u64::MAX,
             max_per_buyer: u32::MAX,
             max_per_buyer_in_group: Some(u32::MAX),
-            hold_duration: LogDuration(u64::MAX),
-            opens_at: LogTime(u64::MAX),
-            closes_at: Some(LogTime(u64::MAX)),
+            hold_duration: DurationMillis(u64::MAX),
+            opens_at: UnixMillis(u64::MAX),
+            closes_at: Some(UnixMillis(u64::MAX)),
             payment_mode: PaymentMode::External,
             lane_count: u16::MAX,
         };
@@ -157,7 +157,7 @@ mod tests {
             revision: u64::MAX,
             paused: true,
             archived: true,
-            created_at: LogTime(u64::MAX),
+            created_at: UnixMillis(u64::MAX),
         };
         let put = PutProduct { product: product(), terms, if_revision: Some(u64::MAX) };
         let reserve = Reserve {
@@ -200,8 +200,12 @@ mod tests {
         for command in longest_commands().into_iter().chain(longest_text_commands()) {
             let key_fingerprint =
                 Some(IdempotencyFingerprint { scope_hash: [255; 16], request_hash: [255; 16] });
-            let proposal = Proposal { command, key_fingerprint, not_after: LogTime(u64::MAX) };
-            let batch = Batch { now: LogTime(u64::MAX), rules_version: u16::MAX, proposals: vec![proposal] };
+            let proposal = Proposal { command, key_fingerprint, not_after: UnixMillis(u64::MAX) };
+            let batch = Batch {
+                now: UnixMillis(u64::MAX),
+                state_machine_version: u16::MAX,
+                proposals: vec![proposal],
+            };
             let bytes = encode(u64::MAX, &batch).len();
             let command = &batch.proposals[0].command;
             assert!(bytes <= command_weight(command) * COMMAND_BYTES_MAX, "{bytes} bytes: {command:?}");
@@ -211,8 +215,8 @@ mod tests {
     #[test]
     fn round_trips_and_rejects_truncation() {
         let batch = Batch {
-            now: LogTime(7),
-            rules_version: 1,
+            now: UnixMillis(7),
+            state_machine_version: 1,
             proposals: longest_commands().map(Proposal::new).to_vec(),
         };
         let bytes = encode(42, &batch);
@@ -226,7 +230,8 @@ mod tests {
     #[test]
     fn inflight_batch_is_not_decoded() {
         let subscribe = Command::Subscribe("shop".parse().expect("valid name"));
-        let batch = Batch { now: LogTime(7), rules_version: 1, proposals: vec![Proposal::new(subscribe)] };
+        let batch =
+            Batch { now: UnixMillis(7), state_machine_version: 1, proposals: vec![Proposal::new(subscribe)] };
         let proposed = Arc::new(BatchWithNonce { nonce: 3, batch });
         let payload = to_payload(&proposed);
         assert!(Arc::ptr_eq(&from_payload(&payload).expect("batch is in flight"), &proposed));

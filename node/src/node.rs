@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use engine::{CommandResult, LogTime, ShardId, SubmitError};
+use engine::{CommandResult, ShardId, SubmitError, UnixMillis};
 use raft::data_dir::DataDir;
 use raft::log::{self, Log};
 use raft::members::Members;
@@ -18,7 +18,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::Config;
 use crate::archive::Archive;
-use crate::attempt_counts::AttemptCountsReader;
+use crate::attempt_counts::ReservationAttemptCountsReader;
 use crate::cluster_view::ClusterView;
 use crate::delivery::DeliveryStatus;
 use crate::failover::disk_space::DiskShortage;
@@ -63,7 +63,7 @@ pub struct Node {
     pub(crate) archive: Archive,
     pub(crate) delivery_status: DeliveryStatus,
     /// Reads the HTTP layer's counters of reservation and purchase requests.
-    pub(crate) attempt_counters: AttemptCountsReader,
+    pub(crate) attempt_counters: ReservationAttemptCountsReader,
     /// The state of the reads that this node sends to, or serves for, other nodes.
     pub(crate) remote_reads: RemoteReadState,
     pub(crate) is_short_of_memory: Arc<AtomicBool>,
@@ -142,12 +142,12 @@ impl Node {
 
     /// Returns the shard's log time (the clock that timestamps its log entries) if this node leads it, and
     /// the wall clock time otherwise.
-    pub fn log_time(&self, shard: ShardId) -> LogTime {
+    pub fn log_time(&self, shard: ShardId) -> UnixMillis {
         let reading = ClockReading::now();
         let leader_time = self.replicas.slot(shard).and_then(|slot| {
             slot.leader_info.borrow().as_ref().map(|leader_info| leader_info.clock.now(reading))
         });
-        leader_time.unwrap_or(LogTime(reading.wall_ms))
+        leader_time.unwrap_or(UnixMillis(reading.wall_ms))
     }
 
     /// Waits until a peer reports that this node was replaced or is registered with a different data

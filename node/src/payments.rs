@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use engine::saga::{PaymentTaskReport, ProviderResult};
-use engine::{AccountName, Command, CommandResult, LogDuration, LogTime, ShardId, SubmitError};
+use engine::{AccountName, Command, CommandResult, DurationMillis, ShardId, SubmitError, UnixMillis};
 use payment::Provider;
 use payment::client::Transport;
 use payment::config::Config;
@@ -55,7 +55,7 @@ impl ProviderHandle {
 }
 
 impl PaymentAdmission for AdmissionControl {
-    fn try_admit(&self, account: &AccountName, timeout: LogDuration) -> bool {
+    fn try_admit(&self, account: &AccountName, timeout: DurationMillis) -> bool {
         AdmissionControl::try_admit(self, account, Instant::now() + Duration::from_millis(timeout.0)).is_ok()
     }
 
@@ -85,7 +85,9 @@ impl PaymentWorker {
             task_queue: Arc::clone(&node.payment_tasks),
             provider: Arc::clone(&provider_handle.provider),
             journal: Arc::new(NodeJournal(Arc::downgrade(node))),
-            clock: Arc::new(move |shard| weak_node.upgrade().map_or(LogTime(0), |node| node.log_time(shard))),
+            clock: Arc::new(move |shard| {
+                weak_node.upgrade().map_or(UnixMillis(0), |node| node.log_time(shard))
+            }),
         };
         let core = SagaCore::new(provider_handle.retry_policy, Uuid::new_v4().as_u64_pair().0);
         let event_poller = EventPoller::start(
@@ -114,12 +116,12 @@ impl ReportWriter for NodeJournal {
         mut report: PaymentTaskReport,
     ) -> Result<ReportStatus, ReportError> {
         let node = self.0.upgrade().ok_or(ReportError::NotProposed)?;
-        if node.has_initial_rules(shard) {
+        if node.runs_initial_state_machine(shard) {
             if let ProviderResult::PartiallyCaptured(amount) = report.result {
                 let reservation = report.reservation;
                 warn!(%reservation, amount, "a partial capture is recorded as full; run `flashsale order sync` after the upgrade");
             }
-            report.result = report.result.downgrade_to_initial_rules();
+            report.result = report.result.downgrade_to_initial_state_machine();
         }
         let deadline = Instant::now() + REPORT_TIMEOUT;
         match node.request(shard, ShardOp::Command(Command::ReportTask(report), None), deadline).await {

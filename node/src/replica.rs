@@ -60,7 +60,7 @@ pub(crate) struct Replica {
     /// The leader's pending tasks for queues and draws (lotteries).
     pub(crate) waiting_list_tasks: WaitingListTaskReceiver,
     /// The cached views of the shard's queues, waitlists and draws.
-    pub(crate) access_views: WaitingListsViews,
+    pub(crate) waiting_list_views: WaitingListsViews,
     pub(crate) local_reads: LocalReads,
     /// `Some` if this node has deleted an earlier replica of the shard.
     pub(crate) tombstone: Option<Tombstone>,
@@ -107,8 +107,8 @@ impl SavedState {
         config: &Config,
         shard: ShardId,
     ) -> Result<SavedState, Error> {
-        let (snapshots, max_rules_version) = (snapshots.clone(), config.max_rules_version);
-        let read = blocking::run(move || SavedState::read(&snapshots, shard, max_rules_version));
+        let (snapshots, max_state_machine_version) = (snapshots.clone(), config.max_state_machine_version);
+        let read = blocking::run(move || SavedState::read(&snapshots, shard, max_state_machine_version));
         read.await.map_err(|error| Error::State(error.into()))?
     }
 
@@ -116,13 +116,17 @@ impl SavedState {
         self.snapshot.is_some()
     }
 
-    fn read(snapshots: &SnapshotStore, shard: ShardId, max_rules_version: u16) -> Result<SavedState, Error> {
+    fn read(
+        snapshots: &SnapshotStore,
+        shard: ShardId,
+        max_state_machine_version: u16,
+    ) -> Result<SavedState, Error> {
         let snapshot = snapshots.current(shard)?;
         let engine = match &snapshot {
             Some(file) => {
-                state_machine::load_snapshot(shard, file, max_rules_version).map_err(Error::State)?
+                state_machine::load_snapshot(shard, file, max_state_machine_version).map_err(Error::State)?
             }
-            None => engine::Shard::new(shard).with_max_rules(max_rules_version),
+            None => engine::Shard::new(shard).with_max_state_machine_version(max_state_machine_version),
         };
         Ok(SavedState { engine: Box::new(engine), snapshot })
     }
@@ -193,7 +197,7 @@ impl Replica {
             journal.clone(),
             meta.as_ref(),
         )
-        .with_max_rules(deps.config.max_rules_version);
+        .with_max_state_machine_version(deps.config.max_state_machine_version);
         let (state_machine_dropped, tombstone) = (machine.dropped_token(), slot.tombstone());
         // `members::publish` enables elections once the replica has a current membership.
         let raft_config = openraft::Config { enable_elect: tombstone.is_none(), ..deps.raft_config.clone() };
@@ -225,7 +229,7 @@ impl Replica {
             membership,
             leadership_check,
             waiting_list_tasks,
-            access_views: WaitingListsViews::default(),
+            waiting_list_views: WaitingListsViews::default(),
             local_reads: LocalReads::default(),
             tombstone,
             is_short_of_memory: AtomicBool::new(false),

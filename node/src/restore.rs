@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use engine::archive::ArchiveFile;
 use engine::lane::LaneView;
-use engine::{INITIAL_RULES_VERSION, MAX_RULES_VERSION, ProductId, ShardId};
+use engine::{INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION, ProductId, ShardId};
 use openraft::BasicNode;
 use raft::data_dir::{DataDir, DataDirOwner};
 use raft::disk::{Disk, RealDisk};
@@ -102,7 +102,7 @@ pub fn file_size_and_crc32c(path: &Path) -> io::Result<(u64, u32)> {
 /// Fails if the file is corrupt or does not contain that shard's state.
 pub fn verify_snapshot(path: &Path, shard: ShardId) -> Result<VerifiedSnapshot, Error> {
     let file = SnapshotFile::open(&RealDisk, path, shard)?;
-    let state = state_machine::load_snapshot(shard, &file, MAX_RULES_VERSION)
+    let state = state_machine::load_snapshot(shard, &file, MAX_STATE_MACHINE_VERSION)
         .map_err(|source| Error::State { path: path.to_owned(), source })?;
     let (bytes, crc32c) = file_size_and_crc32c(path).map_err(io_error("read", path))?;
     Ok(VerifiedSnapshot {
@@ -111,7 +111,7 @@ pub fn verify_snapshot(path: &Path, shard: ShardId) -> Result<VerifiedSnapshot, 
         crc32c,
         event_sequence: state.event_sequence(),
         acknowledged_sequence: acknowledged_sequence(&state),
-        needs_journal: state.rules_version() > INITIAL_RULES_VERSION,
+        needs_journal: state.state_machine_version() > INITIAL_STATE_MACHINE_VERSION,
         archive_files: state.archive_manifest().files().cloned().collect(),
         lanes: state
             .products()
@@ -201,7 +201,7 @@ fn copy_snapshot(
     members: &BTreeMap<NodeId, String>,
 ) -> Result<(), Error> {
     let file = SnapshotFile::open(&RealDisk, path, shard)?;
-    state_machine::load_snapshot(shard, &file, MAX_RULES_VERSION)
+    state_machine::load_snapshot(shard, &file, MAX_STATE_MACHINE_VERSION)
         .map_err(|source| Error::State { path: path.to_owned(), source })?;
     let index = file.meta().last_log_id.map_or(0, |last| last.index);
     let mut writer = store.create(shard, initial_meta(index, members))?;

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::archive::Archive;
-use crate::attempt_counts::AttemptCountsReader;
+use crate::attempt_counts::ReservationAttemptCountsReader;
 use crate::audit::{consistency_check, log_loss_check};
 use crate::cluster_view::ClusterView;
 use crate::delivery::DeliveryStatus;
@@ -27,7 +27,7 @@ use crate::failover::{fast_failover, leadership};
 use crate::handler::NodeHandler;
 use crate::lanes::{LaneDispatcher, LanesHandle};
 use crate::membership::coordinator::MembershipCoordinator;
-use crate::membership::{bootstrap, rules_upgrade};
+use crate::membership::{bootstrap, state_machine_upgrade};
 use crate::payment_tasks::PaymentTaskQueue;
 use crate::product_cache::ProductCache;
 use crate::remote_cache::RemoteShardCache;
@@ -122,7 +122,7 @@ impl Node {
         let archive = Archive::open(disk.clone(), data_dir.path(), config.shard_count, archive_index)
             .map_err(Error::State)?;
         let delivery_status = DeliveryStatus::default();
-        let attempt_counters = AttemptCountsReader::default();
+        let attempt_counters = ReservationAttemptCountsReader::default();
         let remote_reads = RemoteReadState::new(config.shard_count);
         let is_short_of_memory = Arc::new(AtomicBool::new(false));
         let product_cache = Arc::new(ProductCache::default());
@@ -196,7 +196,7 @@ impl Node {
             coordinator: coordinator.clone(),
             node: config.node,
             http_address: config.http_address.clone(),
-            max_rules_version: config.max_rules_version,
+            max_state_machine_version: config.max_state_machine_version,
             replicas: replicas.clone(),
             cluster_view: cluster_view.clone(),
             peers: peers.clone(),
@@ -268,7 +268,7 @@ impl Node {
         self.spawn(disk_monitor.run(replicas(), peers(), stop()));
         self.spawn(consistency_check::run(replicas(), peers(), divergence_marker(), stop()));
         self.spawn(log_loss_check::run(replicas(), peers(), divergence_marker(), stop()));
-        self.spawn(rules_upgrade::run(replicas(), peers(), config.max_rules_version, stop()));
+        self.spawn(state_machine_upgrade::run(replicas(), peers(), config.max_state_machine_version, stop()));
         self.spawn(self.archive.clone().run(
             replicas(),
             peers(),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use draw::BeaconChain;
 use engine::waiting_lists::{BeaconRound, DrawView};
-use engine::{LogTime, Query, Refusal, ShardId, ShardResponse};
+use engine::{Query, Refusal, ShardId, ShardResponse, UnixMillis};
 use futures_util::future::BoxFuture;
 use gateway::backend_api::{BeaconError, WaitingListBackend};
 use node::Node;
@@ -31,10 +31,10 @@ impl WaitingListBackend for NodeFairAccess {
         Box::pin(self.node.local_query(shard, query))
     }
 
-    fn beacon_round(&self, time: LogTime) -> BeaconRound {
+    fn beacon_round(&self, time: UnixMillis) -> BeaconRound {
         let chain = &self.node.beacon().chain;
         let round = chain.round_at_or_after(time.0);
-        BeaconRound { chain_hash: chain.hash, round, due_at: LogTime(chain.due_at_ms(round)) }
+        BeaconRound { chain_hash: chain.hash, round, due_at: UnixMillis(chain.due_at_ms(round)) }
     }
 
     fn is_default_beacon(&self) -> bool {

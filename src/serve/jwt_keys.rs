@@ -140,7 +140,7 @@ fn apply_update(update: Result<KeySet, KeyFileError>, secrets: &KeySet, verifier
 
 #[cfg(test)]
 mod tests {
-    use engine::LogTime;
+    use engine::UnixMillis;
     use gateway::jwt::ClaimsPolicy;
 
     use super::*;
@@ -163,7 +163,7 @@ mod tests {
         let key_source = Some(JwtKeySource::File(file.clone(), keys));
         let settings = JwtConfig { policy: ClaimsPolicy::default(), secrets: KeySet::default(), key_source };
         let verifier = build_verifier(&settings);
-        let is_valid = || verifier.verify(TOKEN.as_bytes(), LogTime(1_790_000_000_000)).is_ok();
+        let is_valid = || verifier.verify(TOKEN.as_bytes(), UnixMillis(1_790_000_000_000)).is_ok();
         assert!(!is_valid());
         write(KEYS);
         let stop = CancellationToken::new();

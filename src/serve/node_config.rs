@@ -25,6 +25,6 @@ pub(crate) fn build(config: &Config, node: &NodeSection) -> NodeConfig {
         retained_entries: NodeConfig::RETAINED_ENTRIES,
         journal_retention: config.journal_retention,
         archive_after: config.archive_after,
-        max_rules_version: engine::MAX_RULES_VERSION,
+        max_state_machine_version: engine::MAX_STATE_MACHINE_VERSION,
     }
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{LogDuration, LogTime, Money, PaymentMode, SaleTerms};
+use engine::{DurationMillis, Money, PaymentMode, SaleTerms, UnixMillis};
 use node::shard::payment_admission::AdmitAll;
 use node::{Config, Node, RaftTiming};
 use tokio::net::TcpListener;
@@ -48,7 +48,7 @@ fn config(id: u64, members: &BTreeMap<u64, String>, data: &Path) -> Config {
         retained_entries: Config::RETAINED_ENTRIES,
         journal_retention: node::journal::JournalRetention::default(),
         archive_after: None,
-        max_rules_version: engine::MAX_RULES_VERSION,
+        max_state_machine_version: engine::MAX_STATE_MACHINE_VERSION,
     }
 }
 
@@ -59,8 +59,8 @@ pub(super) fn sale_terms() -> SaleTerms {
         stock: 10,
         max_per_buyer: 10,
         max_per_buyer_in_group: None,
-        hold_duration: LogDuration::from_secs(600),
-        opens_at: LogTime(0),
+        hold_duration: DurationMillis::from_secs(600),
+        opens_at: UnixMillis(0),
         closes_at: None,
         payment_mode: PaymentMode::External,
         lane_count: 1,

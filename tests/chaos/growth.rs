@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 use cluster::invariants::{check_settled_payments, unknown_outcomes};
 use cluster::{
     AttemptRecord, AvailabilityProbe, BackgroundTask, CardPaymentFixture, CheckoutClient, Cluster,
-    ClusterSettings, Customer, MachineShare, NodeRole, Product, TestCard, TestRng, env_number, let_time_pass,
-    short_or_full, wait_until, wait_until_empty,
+    ClusterSettings, Customer, MachineShare, NodeRole, Product, TestCard, TestRng, by_test_run_length,
+    env_number, let_time_pass, wait_until, wait_until_empty,
 };
 use futures_util::future::join_all;
 use serde_json::json;
@@ -33,7 +33,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn purchases_survive_growing_and_shrinking_under_kills() {
-    let changes = env_number("FLASHSALE_CHANGES").unwrap_or(short_or_full(2, 8));
+    let changes = env_number("FLASHSALE_CHANGES").unwrap_or(by_test_run_length(2, 8));
     let mut changes_done = 0;
     while changes_done < changes {
         changes_done += run_membership_changes(changes_done, changes - changes_done).await;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use cluster::invariants::{check_cluster_state, check_idempotent_replays};
 use cluster::{
     AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, KillCycle, KillTarget,
-    LoadProfile, Product, TestRng, count_ambiguous, count_granted, env_number, short_or_full,
+    LoadProfile, Product, TestRng, by_test_run_length, count_ambiguous, count_granted, env_number,
 };
 
 /// Units per product.
@@ -24,7 +24,7 @@ const SHORT_RUN_KILLS: u64 = 3;
 async fn invariants_hold_under_random_kills() {
     let kills = env_number("FLASHSALE_KILLS");
     let (kills_min, kills_max) =
-        (kills.unwrap_or(short_or_full(SHORT_RUN_KILLS, DEFAULT_KILLS)), kills.unwrap_or(DEFAULT_KILLS));
+        (kills.unwrap_or(by_test_run_length(SHORT_RUN_KILLS, DEFAULT_KILLS)), kills.unwrap_or(DEFAULT_KILLS));
     let mut cluster = Cluster::start(ClusterSettings::with_small_log()).await;
     let mut rng = TestRng::new(cluster.seed, u64::MAX);
     let mut probe = AvailabilityProbe::start(&cluster).await;

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use cluster::invariants::{check_all_invariants, grant_order};
 use cluster::{
     Api, AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, ClusterClient, ClusterSettings, LinkState,
-    LoadProfile, Product, ReserveAttempt, TestRng, assert_no_violations, count_granted, let_time_pass,
-    run_attempt, shard_of, short_or_full, wait_until,
+    LoadProfile, Product, ReserveAttempt, TestRng, assert_no_violations, by_test_run_length, count_granted,
+    let_time_pass, run_attempt, shard_of, wait_until,
 };
 use tokio::task::JoinSet;
 
@@ -133,7 +133,7 @@ async fn acknowledged_writes_survive_partition_with_restart() {
 async fn leadership_transfers_under_load_on_slow_links() {
     let mut sale = NetworkFaultFixture::start().await;
     sale.cluster.set_all_links(LinkState::Delayed(Duration::from_millis(20)));
-    for _ in 0..short_or_full(1, 2) {
+    for _ in 0..by_test_run_length(1, 2) {
         let leader = sale.leader().await;
         let status = sale.cluster.stop(leader).await;
         assert!(status.success(), "{status}");

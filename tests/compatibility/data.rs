@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::recorded_call::{RecordedCall, json_array, json_str, record_get, send_as_admin};
 use crate::sale::{self, WebhookReceiver, index_by_id, poll_events};
-use crate::upgrade::{await_current_rules, take_snapshots};
+use crate::upgrade::{take_snapshots, wait_for_state_machine_upgrade};
 use crate::{TIMEOUT, cli, fixture};
 
 fn settings(name: &'static str, receiver: &WebhookReceiver) -> ClusterSettings {
@@ -36,7 +36,7 @@ async fn released_data_directories_open_without_loss() {
     assert_eq!(count(&receiver.events()), count(&pending), "the webhook resumes at its stored cursor");
 
     // The same state must survive being rewritten in the current format.
-    await_current_rules(&cluster).await;
+    wait_for_state_machine_upgrade(&cluster).await;
     take_snapshots(&cluster, &[1, 3]).await;
     cluster.kill(&NODES);
     start_at_recorded_time(&mut cluster, Duration::from_secs(3_600)).await;

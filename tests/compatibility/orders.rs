@@ -15,7 +15,7 @@ use crate::TIMEOUT;
 use crate::cli::{command, run};
 use crate::recorded_call::{RecordedCall, json_array, json_str, record_get};
 use crate::sale::{WebhookReceiver, await_subscription};
-use crate::upgrade::await_current_rules;
+use crate::upgrade::wait_for_state_machine_upgrade;
 
 type CsvRow = BTreeMap<String, String>;
 
@@ -23,7 +23,7 @@ const PRODUCTS: [(&str, &str); 3] = [("shirt.m", "Größe-M"), ("shirt.l", "-L")
 const HOSTILE_TEXT: &str = "Main St 1\nfloor\u{202e} 2\u{1b}[2J\u{9b}";
 
 async fn add_products(cluster: &Cluster) {
-    await_current_rules(cluster).await;
+    wait_for_state_machine_upgrade(cluster).await;
     for (id, sku) in PRODUCTS {
         let mut body = Product::new(id, 1_000).to_json();
         body["sku"] = json!(sku);

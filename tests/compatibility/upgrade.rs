@@ -64,7 +64,7 @@ async fn a_rolling_upgrade_loses_nothing() {
     verify_mixed_versions(&cluster, "rolled-back", &mut writes).await;
     restart_with_build(&mut cluster, 2, Build::Current).await;
     restart_with_build(&mut cluster, 3, Build::Current).await;
-    await_current_rules(&cluster).await;
+    wait_for_state_machine_upgrade(&cluster).await;
     for (request, expected) in requests_with_new_values() {
         let response = send_as_admin(&api, 1, request).await;
         assert!(
@@ -181,7 +181,7 @@ async fn verify_mixed_versions(cluster: &Cluster, name: &str, writes: &mut Vec<R
             replica_hashes::violations(&api.audit(node).await.unwrap_or_default(), SHARDS.len(), NODES.len())
         })
         .await;
-        assert!(has_active_rules(api, node, 1).await, "new rules are active in a mixed cluster");
+        assert!(runs_state_machine_version(api, node, 1).await, "new rules are active in a mixed cluster");
     }
     assert_eq!(send_as_admin(api, 1, ApiRequest::get("/v1/products/with-sku")).await.status, 404);
     assert_eq!(record_get(api, 1, "/v1/products/plain").await.response["current_stock"]["held"], 0);
@@ -195,7 +195,7 @@ async fn verify_replays(api: &Api, writes: &[RecordedCall]) {
     }
 }
 
-/// Returns requests that need the current rules (state machine) version, each with a part of its expected
+/// Returns requests that need the current state machine version, each with a part of its expected
 /// response.
 fn requests_with_new_values() -> [(ApiRequest, Value); 3] {
     let mut product = Product::new("with-sku", 10).to_json();
@@ -251,15 +251,15 @@ async fn verify_events(
     assert_eq!(breaking_differences("", &index_by_id(polled), &index_by_id(stored)), [""; 0]);
 }
 
-async fn has_active_rules(api: &Api, node: u64, rules: u64) -> bool {
+async fn runs_state_machine_version(api: &Api, node: u64, rules: u64) -> bool {
     // The metric is summed over the shards.
     api.metric_sum(node, "flashsale_rules", "").await == Some(rules * SHARDS.len() as u64)
 }
 
-pub(crate) async fn await_current_rules(cluster: &Cluster) {
+pub(crate) async fn wait_for_state_machine_upgrade(cluster: &Cluster) {
     for node in NODES {
         wait_until("the current rules are active", TIMEOUT, || {
-            has_active_rules(&cluster.api, node, engine::MAX_RULES_VERSION.into())
+            runs_state_machine_version(&cluster.api, node, engine::MAX_STATE_MACHINE_VERSION.into())
         })
         .await;
     }

@@ -10,8 +10,8 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::routing::post;
 use axum::{Json, Router};
 use cluster::{
-    Cluster, ClusterSettings, NODES, Product, ReserveAttempt, confirm_request, short_or_full, wait_until,
-    wait_until_some,
+    Cluster, ClusterSettings, NODES, Product, ReserveAttempt, by_test_run_length, confirm_request,
+    wait_until, wait_until_some,
 };
 use engine::EventId;
 use futures_util::StreamExt;
@@ -190,7 +190,7 @@ async fn replay_repeats_events_with_new_delivery_ids() {
 async fn every_order_of_a_large_sale_arrives_after_an_outage_and_a_failover() {
     // Both test sizes emit over 32 MiB of events, which is more than version 1 of the state machine kept in
     // memory for a shard.
-    let (order_count, metadata_keys) = short_or_full((800, 30), (200_000, 0));
+    let (order_count, metadata_keys) = by_test_run_length((800, 30), (200_000, 0));
     let (mut cluster, receiver) =
         start_with_webhook(ClusterSettings::default(), "events = [\"order\"]").await;
     let mut orders = sell(&cluster, 0..order_count / 2, metadata_keys).await;

@@ -15,7 +15,7 @@ mod stats;
 
 use std::time::Duration;
 
-use cluster::short_or_full;
+use cluster::by_test_run_length;
 use run::{OverloadPlan, OverloadRun};
 
 /// The number of buyers that maximizes throughput on two cores. Fewer produce smaller batches, and more only
@@ -25,7 +25,7 @@ const PEAK_BUYERS: usize = 1_024;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn overload_causes_no_elections() {
     let (baseline_duration, overload_duration) =
-        (Duration::from_secs(short_or_full(1, 2)), Duration::from_secs(short_or_full(3, 6)));
+        (Duration::from_secs(by_test_run_length(1, 2)), Duration::from_secs(by_test_run_length(3, 6)));
     let run = OverloadRun::execute(OverloadPlan {
         baseline_buyers: 128,
         limits_toml: "in_flight = 128\n",

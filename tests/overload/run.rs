@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::{Api, BackgroundTask, Cluster, ClusterSettings, NODES, Product, StopSignal, is_full_size};
+use cluster::{Api, BackgroundTask, Cluster, ClusterSettings, NODES, Product, StopSignal, is_full_test_run};
 
 use crate::buyer::{BuyerPool, PRODUCT};
 use crate::stats::LoadStats;
@@ -71,7 +71,7 @@ impl OverloadRun {
         let poller = BackgroundTask::spawn(|stop| poll_status(cluster.api.clone(), stop));
         let mut overload_pool = BuyerPool::new(&addresses, OVERLOAD_FACTOR * baseline_buyers);
         let mut overload = overload_pool.run_for(plan.overload_duration).await;
-        if !is_full_size() && overload.shed_count <= shed_count_min(baseline_buyers) {
+        if !is_full_test_run() && overload.shed_count <= shed_count_min(baseline_buyers) {
             // A short phase may not have reached every buyer yet.
             overload += overload_pool.run_for(plan.overload_duration).await;
         }

@@ -13,8 +13,8 @@ use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
 use cluster::{
-    ApiRequest, CliOutput, Cluster, ClusterSettings, MachineShare, Product, env_number, flashsale_binary,
-    let_time_pass, list_orders, short_or_full, wait_until, wait_until_some,
+    ApiRequest, CliOutput, Cluster, ClusterSettings, MachineShare, Product, by_test_run_length, env_number,
+    flashsale_binary, let_time_pass, list_orders, wait_until, wait_until_some,
 };
 use destinations::{DeliveredOrder, Destinations};
 use engine::OrderId;
@@ -27,7 +27,7 @@ const NEW_NODE: u64 = 4;
 const STATUS_INTERVAL: Duration = Duration::from_millis(200);
 
 fn order_count() -> usize {
-    env_number("FLASHSALE_ORDERS").unwrap_or(short_or_full(2_000, 100_000))
+    env_number("FLASHSALE_ORDERS").unwrap_or(by_test_run_length(2_000, 100_000))
 }
 
 /// Returns the time allowed for each step. It exceeds the longest delay between delivery attempts.

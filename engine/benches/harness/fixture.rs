@@ -1,15 +1,15 @@
 //! A shard fixture with a few products, and generators for batches of reservation requests ("attempts").
 
-use engine::command::{ActivateRules, InitShard, PutProduct, Reserve};
+use engine::command::{InitShard, PutProduct, Reserve, UpgradeStateMachine};
 use engine::{
-    Batch, Command, Event, IdempotencyFingerprint, LogDuration, LogTime, MAX_RULES_VERSION, Money, OrderId,
-    Outcome, PaymentMode, ProductId, Proposal, ReservationId, SaleTerms, Shard, ShardId, limits,
+    Batch, Command, DurationMillis, Event, IdempotencyFingerprint, MAX_STATE_MACHINE_VERSION, Money, OrderId,
+    Outcome, PaymentMode, ProductId, Proposal, ReservationId, SaleTerms, Shard, ShardId, UnixMillis, limits,
 };
 
 use super::{BATCH_SIZE, Timing};
 
 pub(crate) const SHARD: ShardId = ShardId(3);
-pub(crate) const DAY: LogDuration = LogDuration::from_secs(86_400);
+pub(crate) const DAY: DurationMillis = DurationMillis::from_secs(86_400);
 const START_MS: u64 = 1_795_737_600_000;
 const PRODUCT_COUNT: u64 = 8;
 
@@ -25,7 +25,7 @@ pub(crate) enum BuyerMix {
 /// A shard, the results of its last batch, and the next reservation number.
 pub(crate) struct ShardFixture {
     pub(crate) shard: Shard,
-    pub(crate) now: LogTime,
+    pub(crate) now: UnixMillis,
     pub(crate) outcomes: Vec<Outcome>,
     pub(crate) events: Vec<Event>,
     products: Vec<ProductId>,
@@ -34,15 +34,15 @@ pub(crate) struct ShardFixture {
 
 impl ShardFixture {
     /// Creates a shard whose products have the maximum stock, external payment and the given hold duration.
-    pub(crate) fn new(hold: LogDuration) -> ShardFixture {
+    pub(crate) fn new(hold: DurationMillis) -> ShardFixture {
         ShardFixture::with_terms(limits::STOCK_MAX, hold, PaymentMode::External)
     }
 
     /// Creates a shard whose products have the given stock, hold duration and payment mode.
-    pub(crate) fn with_terms(stock: u64, hold: LogDuration, payment: PaymentMode) -> ShardFixture {
+    pub(crate) fn with_terms(stock: u64, hold: DurationMillis, payment: PaymentMode) -> ShardFixture {
         let mut fixture = ShardFixture {
             shard: Shard::new(SHARD),
-            now: LogTime(START_MS),
+            now: UnixMillis(START_MS),
             outcomes: Vec::new(),
             events: Vec::new(),
             products: (0..PRODUCT_COUNT).map(|number| parse_text(&format!("shoe-{number}.42"))).collect(),
@@ -57,8 +57,10 @@ impl ShardFixture {
     }
 
     /// Activates the newest version of the state machine.
-    pub(crate) fn with_latest_rules(mut self) -> ShardFixture {
-        self.execute([Command::ActivateRules(ActivateRules { version: MAX_RULES_VERSION })]);
+    pub(crate) fn with_latest_state_machine(mut self) -> ShardFixture {
+        self.execute([Command::UpgradeStateMachine(UpgradeStateMachine {
+            version: MAX_STATE_MACHINE_VERSION,
+        })]);
         self
     }
 
@@ -78,7 +80,7 @@ impl ShardFixture {
 
     /// Builds a batch at the current time.
     pub(crate) fn build_batch(&self, proposals: Vec<Proposal>) -> Batch {
-        Batch { now: self.now, rules_version: self.shard.rules_version(), proposals }
+        Batch { now: self.now, state_machine_version: self.shard.state_machine_version(), proposals }
     }
 
     /// Builds a batch of the next `count` reservation requests, optionally with idempotency keys.
@@ -190,7 +192,7 @@ pub(crate) fn splitmix64(number: u64) -> u64 {
 fn put_product_command(
     product: ProductId,
     stock: u64,
-    hold_duration: LogDuration,
+    hold_duration: DurationMillis,
     payment_mode: PaymentMode,
 ) -> Command {
     let terms = SaleTerms {
@@ -200,7 +202,7 @@ fn put_product_command(
         max_per_buyer: 1_000,
         max_per_buyer_in_group: None,
         hold_duration,
-        opens_at: LogTime(START_MS),
+        opens_at: UnixMillis(START_MS),
         closes_at: None,
         payment_mode,
         lane_count: 1,

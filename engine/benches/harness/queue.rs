@@ -1,7 +1,7 @@
 //! Commands for the queue, waitlist or draw (lottery) of the shop's first product.
 
 use engine::waiting_lists::{JoinRequest, QueueSettings, SaleMode, WaitingListCommand};
-use engine::{BuyerId, Command, LogDuration, limits};
+use engine::{BuyerId, Command, DurationMillis, limits};
 
 use super::fixture::parse_text;
 
@@ -13,23 +13,23 @@ pub(crate) fn buyer_id(number: u64) -> BuyerId {
     parse_text(&format!("{number:016}"))
 }
 
-pub(crate) fn access_command(command: WaitingListCommand) -> Command {
+pub(crate) fn waiting_list_command(command: WaitingListCommand) -> Command {
     Command::WaitingList(Box::new(command))
 }
 
 pub(crate) fn join_command(number: u64, request: JoinRequest) -> Command {
-    access_command(WaitingListCommand::Join(buyer_id(number), request))
+    waiting_list_command(WaitingListCommand::Join(buyer_id(number), request))
 }
 
 pub(crate) fn set_mode_command(mode: SaleMode) -> Command {
-    access_command(WaitingListCommand::SetMode { group: parse_text(GROUP), mode, force: false })
+    waiting_list_command(WaitingListCommand::SetMode { group: parse_text(GROUP), mode, force: false })
 }
 
 pub(crate) fn queue_settings(max_active: u32) -> QueueSettings {
     QueueSettings {
         max_active,
         admit_per_minute: None,
-        admission_duration: LogDuration::from_secs(300),
+        admission_duration: DurationMillis::from_secs(300),
         opens_at: None,
         max_waiting: limits::WAITING_LIST_ENTRIES_MAX,
         paused: false,

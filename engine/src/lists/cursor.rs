@@ -6,21 +6,21 @@ use bincode::{Decode, Encode};
 
 use crate::shard::Shard;
 use crate::types::view::{OrderView, ReservationView};
-use crate::types::{LogTime, OrderId, ReservationId};
+use crate::types::{OrderId, ReservationId, UnixMillis};
 
 /// A record's position in every list: newest first, with ties broken by the random bits of the id. It never
 /// changes and is the same on every replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct ListCursor {
-    created_at: Reverse<LogTime>,
+    created_at: Reverse<UnixMillis>,
     random: u64,
 }
 
 impl ListCursor {
     /// The smallest cursor.
-    pub(super) const FIRST: ListCursor = ListCursor { created_at: Reverse(LogTime(u64::MAX)), random: 0 };
+    pub(super) const FIRST: ListCursor = ListCursor { created_at: Reverse(UnixMillis(u64::MAX)), random: 0 };
 
-    pub(crate) fn new(created_at: LogTime, random: u64) -> ListCursor {
+    pub(crate) fn new(created_at: UnixMillis, random: u64) -> ListCursor {
         ListCursor { created_at: Reverse(created_at), random }
     }
 
@@ -32,7 +32,7 @@ impl ListCursor {
         ListCursor::new(order.created_at, order.id.random_bits())
     }
 
-    pub fn created_at(self) -> LogTime {
+    pub fn created_at(self) -> UnixMillis {
         self.created_at.0
     }
 }
@@ -42,12 +42,12 @@ impl Shard {
     /// for the creation time. That timestamp comes from the gateway's clock, so the cursor is approximate.
     pub fn reservation_cursor(&self, id: ReservationId) -> ListCursor {
         let created_at = self.reservations.find(id).map(|slot| self.reservations.at(slot).created_at);
-        ListCursor::new(created_at.unwrap_or(LogTime(id.timestamp_ms())), id.random_bits())
+        ListCursor::new(created_at.unwrap_or(UnixMillis(id.timestamp_ms())), id.random_bits())
     }
 
     pub fn order_cursor(&self, id: OrderId) -> ListCursor {
         let created_at = self.orders.find(id).map(|slot| self.orders.at(slot).created_at);
-        ListCursor::new(created_at.unwrap_or(LogTime(id.timestamp_ms())), id.random_bits())
+        ListCursor::new(created_at.unwrap_or(UnixMillis(id.timestamp_ms())), id.random_bits())
     }
 }
 
@@ -57,7 +57,7 @@ mod tests {
 
     #[test]
     fn newest_sorts_first() {
-        let cursor = |millis, random| ListCursor::new(LogTime(millis), random);
+        let cursor = |millis, random| ListCursor::new(UnixMillis(millis), random);
         assert!(
             [ListCursor::FIRST, cursor(300, 1), cursor(200, 3), cursor(200, 9), cursor(0, 0)].is_sorted()
         );

@@ -10,8 +10,8 @@ use crate::types::limits::{IDEMPOTENCY_KEYS_PER_BUYER, PROVIDER_PAYMENT_GRACE};
 use crate::types::policy::{PaymentStart, TargetObject};
 use crate::types::view::ReservationStatus;
 use crate::types::{
-    AccountName, CommandSuccess, INITIAL_RULES_VERSION, IdempotencyFingerprint, LogDuration, LogTime, Query,
-    Refusal, ShardResponse,
+    AccountName, CommandSuccess, DurationMillis, INITIAL_STATE_MACHINE_VERSION, IdempotencyFingerprint,
+    Query, Refusal, ShardResponse, UnixMillis,
 };
 
 impl Shard {
@@ -52,8 +52,9 @@ impl Shard {
         let key_count = buyer.map_or(0, |buyer| self.buyers.idempotency_key_count(buyer));
         // One placeholder buyer replaces all erased buyers. It is exempt from the limit, because it owns all
         // their keys and the keys of all refunds of their orders.
-        let is_placeholder =
-            |buyer| self.rules_version > INITIAL_RULES_VERSION && self.buyers.id(buyer).is_erased();
+        let is_placeholder = |buyer| {
+            self.state_machine_version > INITIAL_STATE_MACHINE_VERSION && self.buyers.id(buyer).is_erased()
+        };
         if has_key && key_count >= IDEMPOTENCY_KEYS_PER_BUYER && !buyer.is_some_and(is_placeholder) {
             Err(Refusal::TooManyKeys)
         } else {
@@ -64,12 +65,12 @@ impl Shard {
     /// Returns the next time at which a timer fires, or a queue, waitlist or draw (lottery) has work to do.
     /// Purges of old records do not count: they can wait for the next batch, so an idle shard need not wake
     /// up.
-    pub fn next_deadline(&self) -> Option<LogTime> {
+    pub fn next_deadline(&self) -> Option<UnixMillis> {
         self.next_timer().into_iter().chain(self.waiting_lists.next_step_time()).min()
     }
 
     /// Returns the next time at which a reservation or payment times out, or a sale opens or closes.
-    pub(super) fn next_timer(&self) -> Option<LogTime> {
+    pub(super) fn next_timer(&self) -> Option<UnixMillis> {
         let (timeout, sale_change) = (self.timers.next_deadline(), self.products.next_scheduled_time());
         timeout.into_iter().chain(sale_change).min()
     }
@@ -78,8 +79,8 @@ impl Shard {
     /// the earliest time at which `max_timers` timers of one kind are due if that is sooner. Timers with the
     /// same deadline always fire together, which can exceed the limit. Cost: O(max_timers), or O(1) if
     /// nothing is due.
-    pub fn capped_batch_time(&self, now: LogTime, max_timers: usize) -> LogTime {
-        let is_due = |&(time, _): &(LogTime, usize)| time <= now;
+    pub fn capped_batch_time(&self, now: UnixMillis, max_timers: usize) -> UnixMillis {
+        let is_due = |&(time, _): &(UnixMillis, usize)| time <= now;
         let timeouts = time_when_count_reaches(self.timers.deadline_counts().take_while(is_due), max_timers);
         let sale_changes = time_when_count_reaches(
             self.products.scheduled_times().map(|time| (time, 1)).take_while(is_due),
@@ -96,7 +97,7 @@ impl Shard {
         [timeouts, sale_changes, purge_times, key_expiries, recheck_ends]
             .into_iter()
             .flatten()
-            .fold(now, LogTime::min)
+            .fold(now, UnixMillis::min)
     }
 
     fn recorded_result(&self, record: &IdempotencyRecord) -> CommandSuccess {
@@ -144,8 +145,8 @@ impl Shard {
         &self,
         command: &'c Command,
         has_key: bool,
-        now: LogTime,
-    ) -> Option<(&'c AccountName, LogDuration)> {
+        now: UnixMillis,
+    ) -> Option<(&'c AccountName, DurationMillis)> {
         let payment = command.policy().payment?;
         let remaining = match payment {
             PaymentStart::Pay(pay) => {
@@ -158,7 +159,7 @@ impl Shard {
             PaymentStart::Purchase(purchase) => {
                 self.check_attempt(command.reservation_attempt()?, has_key).ok()?;
                 let hold = self.product(&purchase.reserve.product)?.terms.hold_duration;
-                LogDuration(hold.0.saturating_add(PROVIDER_PAYMENT_GRACE.0))
+                DurationMillis(hold.0.saturating_add(PROVIDER_PAYMENT_GRACE.0))
             }
         };
         Some((payment.account(), remaining))
@@ -166,7 +167,10 @@ impl Shard {
 }
 
 /// Returns the first time at which the running total of the counts reaches `max`.
-fn time_when_count_reaches(instants: impl Iterator<Item = (LogTime, usize)>, max: usize) -> Option<LogTime> {
+fn time_when_count_reaches(
+    instants: impl Iterator<Item = (UnixMillis, usize)>,
+    max: usize,
+) -> Option<UnixMillis> {
     let mut total = 0_usize;
     let mut instants = instants.take(max.max(1));
     instants.find_map(|(time, count)| {

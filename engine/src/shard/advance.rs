@@ -8,14 +8,14 @@ use super::context::ApplyContext;
 use super::prefetch::PREFETCH_WINDOW;
 use crate::state::{InvariantViolation, StorageSlot};
 use crate::types::limits::RECORD_RETENTION;
-use crate::types::{Event, LogTime};
+use crate::types::{Event, UnixMillis};
 
 /// The end of the year 9999. Later batch times are clamped to it so that deadlines cannot overflow.
-const MAX_TIME: LogTime = LogTime(253_402_300_799_999);
+const MAX_TIME: UnixMillis = UnixMillis(253_402_300_799_999);
 
 impl Shard {
     /// Advances log time to `now`, never backwards, and fires all due timers in time order.
-    pub(super) fn advance_time(&mut self, now: LogTime, events: Option<&mut Vec<Event>>) {
+    pub(super) fn advance_time(&mut self, now: UnixMillis, events: Option<&mut Vec<Event>>) {
         let elapsed = now.min(MAX_TIME).since(self.now);
         self.now = self.now.after(elapsed);
         self.expire_refund_rechecks();
@@ -80,7 +80,7 @@ impl Shard {
 
 impl ApplyContext<'_> {
     /// Times out the reservations due at `due_at`, in id order because slots differ between replicas.
-    fn fire_timers(&mut self, due_at: LogTime) {
+    fn fire_timers(&mut self, due_at: UnixMillis) {
         let id = |slot: StorageSlot| self.shard.reservations.at(slot).id;
         let mut due = self.shard.timers.slots_due_at(due_at).map(|slot| (id(slot), slot)).collect::<Vec<_>>();
         due.sort_unstable();
@@ -93,7 +93,7 @@ impl ApplyContext<'_> {
 
     /// Expires a reservation, or lets the payment saga handle the timeout if a provider payment is in
     /// progress.
-    fn fire_timer(&mut self, due_at: LogTime, slot: StorageSlot) {
+    fn fire_timer(&mut self, due_at: UnixMillis, slot: StorageSlot) {
         let deadline = self.shard.reservation_deadline(slot);
         let hold_check =
             if deadline == Some(due_at) { self.check_hold_invariants(slot) } else { Err(InvariantViolation) };
@@ -106,7 +106,7 @@ impl ApplyContext<'_> {
         }
     }
 
-    fn open_and_close_sales(&mut self, due_at: LogTime) {
+    fn open_and_close_sales(&mut self, due_at: UnixMillis) {
         while let Some(product) = self.shard.products.pop_sale_timer(due_at) {
             self.shard.products.mark_changed_mut(product);
             self.emit_product_event(product);

@@ -13,7 +13,7 @@ impl Shard {
     /// the resulting events to `events`. Cost: O(proposals + due timers), about a microsecond each.
     ///
     /// The caller must not pass a batch that activates an unsupported [rules
-    /// version](crate::MAX_RULES_VERSION) (state machine version). This replica would refuse a command that
+    /// version](crate::MAX_STATE_MACHINE_VERSION) (state machine version). This replica would refuse a command that
     /// the other replicas execute, and diverge.
     pub fn apply(&mut self, batch: &Batch, outcomes: &mut Vec<Outcome>, events: &mut Vec<Event>) {
         self.apply_batch(batch, outcomes, Some(events));
@@ -37,8 +37,9 @@ impl Shard {
             let commands =
                 proposals.iter().map(|proposal| (&proposal.command, proposal.key_fingerprint.as_ref()));
             let buyer_hashes = self.prefetch_commands(commands);
-            let execute =
-                |(proposal, hash)| self.execute(proposal, hash, batch.rules_version, events.as_deref_mut());
+            let execute = |(proposal, hash)| {
+                self.execute(proposal, hash, batch.state_machine_version, events.as_deref_mut())
+            };
             outcomes.extend(proposals.iter().zip(buyer_hashes).map(execute));
         }
         self.products.flush_digests(&mut self.digest);
@@ -83,6 +84,8 @@ impl Shard {
 
     fn is_ready_for(&self, command: &Command, batch_version: u16) -> bool {
         let is_initialized = self.secret.is_some() || matches!(command, Command::InitShard(_));
-        is_initialized && (command.required_rules_version()..=self.rules_version).contains(&batch_version)
+        is_initialized
+            && (command.required_state_machine_version()..=self.state_machine_version)
+                .contains(&batch_version)
     }
 }

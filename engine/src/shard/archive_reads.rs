@@ -6,7 +6,7 @@ use crate::state::archive::ArchiveManifest;
 use crate::state::erasures::ErasedBuyers;
 use crate::state::hashing;
 use crate::types::view::OrderView;
-use crate::types::{BuyerId, IntentId, LogTime, ReservationId};
+use crate::types::{BuyerId, IntentId, ReservationId, UnixMillis};
 
 impl Shard {
     pub fn archive_manifest(&self) -> &ArchiveManifest {
@@ -30,7 +30,7 @@ impl Shard {
 
     /// Returns whether any product was archived at or before `archived_by`, has no held units, and still has
     /// orders in memory. Cost: O(products).
-    pub fn has_finished_sales(&self, archived_by: LogTime) -> bool {
+    pub fn has_finished_sales(&self, archived_by: UnixMillis) -> bool {
         let mut products = self.orders.products().map(|slot| self.products.at(slot));
         products.any(|product| product.is_sale_finished(archived_by))
     }
@@ -39,7 +39,7 @@ impl Shard {
     /// records are reservations, idempotency records, and entries of queues, waitlists and lotteries. This
     /// cleanup runs only when a batch is applied, so an idle shard needs a batch before its orders can be
     /// archived.
-    pub fn next_purge_time(&self) -> Option<LogTime> {
+    pub fn next_purge_time(&self) -> Option<UnixMillis> {
         let reservation =
             self.timers.retained_slots().next().map(|slot| self.reservations.at(slot).retained_until());
         [

@@ -5,7 +5,7 @@ use crate::state::idempotency::{IdempotencyRecord, ResultKind};
 use crate::state::{InvariantViolation, NO_SLOT, StorageSlot};
 use crate::types::limits::{OPERATOR_IDEMPOTENCY_KEYS_PER_SHARD, RECORD_RETENTION};
 use crate::types::{
-    CommandSuccess, Event, EventBlock, EventPayload, IdempotencyFingerprint, LogTime, Refusal,
+    CommandSuccess, Event, EventBlock, EventPayload, IdempotencyFingerprint, Refusal, UnixMillis,
 };
 
 pub(crate) struct ApplyContext<'a> {
@@ -50,22 +50,22 @@ impl<'a> ApplyContext<'a> {
         }
     }
 
-    pub(crate) fn now(&self) -> LogTime {
+    pub(crate) fn now(&self) -> UnixMillis {
         self.shard.now
     }
 
-    /// Returns whether all replicas support the state and behaviour that rules version 2 (the second version
+    /// Returns whether all replicas support the state and behaviour that state machine version 2 (the second version
     /// of the state machine) adds.
-    pub(crate) fn is_rules_v2_active(&self) -> bool {
-        self.shard.rules_version >= 2
+    pub(crate) fn is_state_machine_v2(&self) -> bool {
+        self.shard.state_machine_version >= 2
     }
 
     /// Emits an event. The payload is built only if the caller or an event consumer needs it.
     pub(crate) fn emit(&mut self, payload: impl FnOnce(&Shard) -> EventPayload) {
         self.shard.event_sequence += 1;
-        // Under rules version 1, the encoded events are also part of the replicated state.
+        // Under state machine version 1, the encoded events are also part of the replicated state.
         let should_store = self.shard.outbox.has_consumers()
-            && (self.shard.event_sequence > self.shard.journaled_through || !self.is_rules_v2_active());
+            && (self.shard.event_sequence > self.shard.journaled_through || !self.is_state_machine_v2());
         if self.events.is_none() && !should_store {
             return;
         }
@@ -76,7 +76,7 @@ impl<'a> ApplyContext<'a> {
         };
         if should_store {
             EventBlock::append(&mut self.shard.event_blocks, &event);
-            if !self.is_rules_v2_active() {
+            if !self.is_state_machine_v2() {
                 self.shard.outbox.append(&event, &mut self.shard.digest);
             }
         }

@@ -2,7 +2,7 @@
 //! cursor is the sequence number of the last event that it acknowledged.
 
 use super::Shard;
-use crate::types::{ConsumerName, EventBlock, INITIAL_RULES_VERSION};
+use crate::types::{ConsumerName, EventBlock, INITIAL_STATE_MACHINE_VERSION};
 
 impl Shard {
     pub fn consumer_cursor(&self, consumer: &ConsumerName) -> Option<u64> {
@@ -23,7 +23,7 @@ impl Shard {
     /// Returns the cursor after which every event was handed to the journal. If the shard has no consumer,
     /// this is the sequence number of the newest event.
     pub fn journal_start_cursor(&self) -> u64 {
-        if self.rules_version > INITIAL_RULES_VERSION && self.outbox.has_consumers() {
+        if self.state_machine_version > INITIAL_STATE_MACHINE_VERSION && self.outbox.has_consumers() {
             return self.outbox.journal().start_sequence;
         }
         self.outbox.oldest_sequence().map_or(self.event_sequence, |first| first.saturating_sub(1))
@@ -32,7 +32,7 @@ impl Shard {
     /// Returns the events emitted since the last call while the shard had a consumer. They are not replicated
     /// state, so the caller must store them before it replaces their log entries with a snapshot.
     ///
-    /// After loading a snapshot of rules version 1 (the first version of the state machine), the first call
+    /// After loading a snapshot of state machine version 1 (the first version of the state machine), the first call
     /// returns the events in that snapshot.
     pub fn take_event_blocks(&mut self) -> Vec<EventBlock> {
         std::mem::take(&mut self.event_blocks)

@@ -14,8 +14,8 @@ use crate::state::reservation::Reservation;
 use crate::state::saga::{PaymentAttempt, Saga};
 use crate::state::usage::UsageKey;
 use crate::state::{NO_SLOT, StorageSlot, digest};
-use crate::types::command::NodeRegister;
-use crate::types::{AccountName, LogTime, ReservationId};
+use crate::types::command::CasRegister;
+use crate::types::{AccountName, ReservationId, UnixMillis};
 
 impl Shard {
     /// Returns the key under which a buyer's units of `product` are counted against the per-buyer limits.
@@ -80,7 +80,7 @@ impl Shard {
     fn index_saga_tasks(&mut self, reservation: ReservationId) {
         let Some(saga) = self.sagas.find(reservation) else { return };
         self.pending_tasks.update_saga(reservation, saga.is_open(self.now));
-        let expiries = saga.open_until().filter(|until| *until != LogTime::NEVER);
+        let expiries = saga.open_until().filter(|until| *until != UnixMillis::NEVER);
         expiries.for_each(|until| self.pending_tasks.add_refund_poll_expiry(reservation, until));
     }
 
@@ -88,17 +88,17 @@ impl Shard {
         let refund = self.refunds.at(slot);
         let reservation = self.orders.at(refund.order).reservation;
         self.pending_tasks.update_refund(reservation, slot, refund.is_open(self.now));
-        let expiry = refund.open_until().filter(|until| *until != LogTime::NEVER);
+        let expiry = refund.open_until().filter(|until| *until != UnixMillis::NEVER);
         expiry.into_iter().for_each(|until| self.pending_tasks.add_refund_poll_expiry(reservation, until));
     }
 
     /// Returns when a `Held` or `Paying` reservation times out, or `None` for any other status.
-    pub(crate) fn reservation_deadline(&self, slot: StorageSlot) -> Option<LogTime> {
+    pub(crate) fn reservation_deadline(&self, slot: StorageSlot) -> Option<UnixMillis> {
         self.deadline_of(self.reservations.at(slot))
     }
 
     /// Like [`Shard::reservation_deadline`], for a reservation that may not be stored yet.
-    pub(crate) fn deadline_of(&self, reservation: &Reservation) -> Option<LogTime> {
+    pub(crate) fn deadline_of(&self, reservation: &Reservation) -> Option<UnixMillis> {
         let release_by = reservation.release_by();
         reservation.deadline(|| self.sagas.find(reservation.id).map(|saga| saga.deadline(release_by)))
     }
@@ -178,14 +178,14 @@ impl Shard {
         self.change_order(order, |order| order.provider_payment.as_deref_mut().into_iter().for_each(change));
     }
 
-    pub(crate) fn set_provider_cursor(&mut self, account: AccountName, cursor: LogTime) {
+    pub(crate) fn set_provider_cursor(&mut self, account: AccountName, cursor: UnixMillis) {
         let old_digest = self.provider_cursor(&account).map_or(0, |old| digest_of_cursor(&account, old));
         self.digest.replace(old_digest, digest_of_cursor(&account, cursor));
         self.provider_cursors.insert(account, cursor);
     }
 
     /// Replaces the register, an opaque compare-and-set value that the shard stores for the node.
-    pub(crate) fn set_cas_value(&mut self, cas_value: NodeRegister) {
+    pub(crate) fn set_cas_value(&mut self, cas_value: CasRegister) {
         self.digest.replace(cas_value_digest(&self.cas_value), cas_value_digest(&cas_value));
         self.cas_value = cas_value;
     }

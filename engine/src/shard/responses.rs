@@ -8,7 +8,7 @@ use crate::state::StorageSlot;
 use crate::state::saga::Saga;
 use crate::types::view::{PaymentView, RefundStatus, RefundView, ReservationStatus};
 use crate::types::{
-    BuyerId, CommandSuccess, LogTime, Query, RefundId, Refusal, ReservationId, ShardResponse,
+    BuyerId, CommandSuccess, Query, RefundId, Refusal, ReservationId, ShardResponse, UnixMillis,
 };
 
 impl Shard {
@@ -53,7 +53,7 @@ impl Shard {
         &self,
         id: ReservationId,
         status: ReservationStatus,
-        payment_view: impl FnOnce(Option<&Saga>, LogTime) -> Option<PaymentView>,
+        payment_view: impl FnOnce(Option<&Saga>, UnixMillis) -> Option<PaymentView>,
     ) -> ShardResponse {
         let Some(slot) = self.reservations.find(id) else { return ShardResponse::Empty };
         let reservation = self.reservations.at(slot);
@@ -110,7 +110,7 @@ impl Shard {
                 Some(ShardResponse::WaitingLists(Box::new(self.group_waiting_lists(group)?)))
             }
             Query::Entry(name, buyer) => Some(ShardResponse::Entry(Box::new(self.buyer_entry(name, buyer)?))),
-            Query::NodeRegister => Some(ShardResponse::NodeRegister(Box::new(self.cas_value.clone()))),
+            Query::CasRegister => Some(ShardResponse::CasRegister(Box::new(self.cas_value.clone()))),
             Query::Lane(product) => self.lane_view(product).map(Box::new).map(ShardResponse::Lane),
             Query::LaneTerms(product) => self.lane_terms(product).map(Box::new).map(ShardResponse::LaneTerms),
             Query::CanErase(buyer) => {

@@ -14,13 +14,13 @@ use crate::types::command::{
 use crate::types::saga::{PaymentParams, PaymentTask, PaymentTaskReport, PaymentTaskStep, ProviderResult};
 use crate::types::view::ReservationStatus;
 use crate::types::{
-    AdjustmentId, Batch, ConflictState, Event, EventPayload, INITIAL_RULES_VERSION, LogDuration, LogTime,
+    AdjustmentId, Batch, ConflictState, DurationMillis, Event, EventPayload, INITIAL_STATE_MACHINE_VERSION,
     Money, OrderId, Outcome, PaymentMode, ProductId, ProductStatus, Proposal, RefundId, Refusal,
-    ReservationId, SaleTerms, ShardId, Stock,
+    ReservationId, SaleTerms, ShardId, Stock, UnixMillis,
 };
 
-const START_TIME: LogTime = LogTime(1_000_000);
-const HOLD_DURATION: LogDuration = LogDuration::from_secs(60);
+const START_TIME: UnixMillis = UnixMillis(1_000_000);
+const HOLD_DURATION: DurationMillis = DurationMillis::from_secs(60);
 
 fn parse_text<T: FromStr<Err: Debug>>(text: &str) -> T {
     text.parse().expect("valid text")
@@ -100,15 +100,19 @@ fn adjust_stock(delta: i64) -> Command {
     Command::AdjustStock(AdjustStock { id, product: product_id(), delta, reason: parse_text("why") })
 }
 
-fn apply(shard: &mut Shard, now: LogTime, commands: Vec<Command>) -> (Vec<Outcome>, Vec<Event>) {
+fn apply(shard: &mut Shard, now: UnixMillis, commands: Vec<Command>) -> (Vec<Outcome>, Vec<Event>) {
     let proposals = commands.into_iter().map(Proposal::new).collect();
     let (mut outcomes, mut events) = (Vec::new(), Vec::new());
-    shard.apply(&Batch { now, rules_version: INITIAL_RULES_VERSION, proposals }, &mut outcomes, &mut events);
+    shard.apply(
+        &Batch { now, state_machine_version: INITIAL_STATE_MACHINE_VERSION, proposals },
+        &mut outcomes,
+        &mut events,
+    );
     (outcomes, events)
 }
 
 /// Applies the commands and asserts that each was executed.
-fn apply_expecting_success(shard: &mut Shard, now: LogTime, commands: Vec<Command>) {
+fn apply_expecting_success(shard: &mut Shard, now: UnixMillis, commands: Vec<Command>) {
     let (outcomes, _) = apply(shard, now, commands);
     assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(_))), "{outcomes:?}");
 }
@@ -297,7 +301,7 @@ fn is_cancelling(tasks: &[PaymentTask]) -> bool {
 /// Corrupts the stock and applies `command` at `now`. Asserts that the product freezes, the stock is
 /// unchanged, and the tasks of reservation `number` satisfy `is_expected`.
 fn assert_freezes_and_continues(
-    now: LogTime,
+    now: UnixMillis,
     command: Option<Command>,
     number: u64,
     is_expected: fn(&[PaymentTask]) -> bool,
@@ -355,7 +359,7 @@ fn saga_update_keeps_retention_of_final_reservation() {
     let retained_until = shard.reservations.at(slot).retained_until();
     apply(
         &mut shard,
-        START_TIME.after(LogDuration::from_secs(1)),
+        START_TIME.after(DurationMillis::from_secs(1)),
         vec![task_report(3, ProviderResult::Captured)],
     );
     assert_eq!(

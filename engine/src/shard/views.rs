@@ -35,7 +35,7 @@ impl Shard {
 
     pub(crate) fn order_view(&self, slot: StorageSlot) -> OrderView {
         let order = self.orders.at(slot);
-        order.view(self.products.at(order.product), self.buyers.id(order.buyer), self.rules_version)
+        order.view(self.products.at(order.product), self.buyers.id(order.buyer), self.state_machine_version)
     }
 
     pub(crate) fn refund_view(&self, slot: StorageSlot) -> RefundView {

@@ -99,16 +99,16 @@ impl StateSnapshot {
             .chain(tombstones)
             .chain(
                 (self.waiting_lists.next_list_id > 0)
-                    .then_some(SnapshotSection::NextAccessList(self.waiting_lists.next_list_id)),
+                    .then_some(SnapshotSection::NextWaitingList(self.waiting_lists.next_list_id)),
             )
-            .chain(sections(self.waiting_lists.lists, 1, &ranks, SnapshotSection::AccessLists, |_, list| {
+            .chain(sections(self.waiting_lists.lists, 1, &ranks, SnapshotSection::WaitingLists, |_, list| {
                 list.clone()
             }))
             .chain(sections(
                 self.waiting_lists.entries,
                 32,
                 &ranks,
-                SnapshotSection::AccessEntries,
+                SnapshotSection::WaitingListEntries,
                 |_, entry| entry.clone(),
             ))
             .chain((self.cas_value.version > 0).then_some(SnapshotSection::CasValue(self.cas_value)))
@@ -149,7 +149,7 @@ impl StateSnapshot {
         Header {
             shard: self.id,
             now: self.now,
-            rules_version: self.rules_version,
+            state_machine_version: self.state_machine_version,
             secret: self.secret,
             event_sequence: self.event_sequence,
         }

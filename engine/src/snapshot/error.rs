@@ -16,7 +16,7 @@ pub enum Error {
         "the snapshot needs rules version {found}, but this build supports 1 to {max_supported}; upgrade to a newer \
          flashsale"
     )]
-    UnsupportedRulesVersion { found: u16, max_supported: u16 },
+    UnsupportedStateMachineVersion { found: u16, max_supported: u16 },
     #[error("a snapshot record refers to a missing record")]
     DanglingReference,
     #[error("two snapshot records have the same id")]

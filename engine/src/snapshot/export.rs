@@ -11,7 +11,7 @@ use crate::state::archive::ArchiveManifest;
 use crate::state::archived_order::{ArchivedOrder, can_archive_order};
 use crate::state::erasures::ErasedBuyers;
 use crate::state::refund::Refund;
-use crate::types::LogTime;
+use crate::types::UnixMillis;
 use crate::types::limits::{ARCHIVE_FILE_BYTES, ARCHIVE_FILE_ORDERS_MAX};
 use crate::types::view::{OrderView, ProductView, RefundView, ReservationView};
 
@@ -53,7 +53,10 @@ impl StateSnapshot {
 
     /// Returns the orders to archive, grouped by file: the settled orders of every product that was archived
     /// at or before `archived_by`. The call sorts those orders, and the iterator builds one file at a time.
-    pub fn into_archive_files(self, archived_by: LogTime) -> impl Iterator<Item = Vec<ArchivedOrder>> + Send {
+    pub fn into_archive_files(
+        self,
+        archived_by: UnixMillis,
+    ) -> impl Iterator<Item = Vec<ArchivedOrder>> + Send {
         let mut refunds = BTreeMap::<StorageSlot, Vec<Refund>>::new();
         self.refunds.iter().for_each(|refund| refunds.entry(refund.order).or_default().push(refund.clone()));
         let is_finished = |product: StorageSlot| self.products.at(product).is_sale_finished(archived_by);

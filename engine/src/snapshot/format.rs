@@ -18,13 +18,13 @@ use crate::state::refund::ProviderRefund;
 use crate::state::saga::Saga;
 use crate::state::waiting_list::{WaitingList, WaitingListEntry};
 use crate::types::archive::ArchiveFile;
-use crate::types::command::NodeRegister;
+use crate::types::command::CasRegister;
 use crate::types::view::{OrderStatus, ReservationStatus};
 use crate::types::waiting_lists::WaitingListId;
 use crate::types::{
-    AccountName, BuyerId, CommandSuccess, ConsumerName, IdempotencyFingerprint, LogTime, Metadata, Money,
-    OrderId, PaymentReference, ProductDetails, ProductId, RefundId, ReservationId, SaleTerms, ShardId,
-    ShopReference, Sku, Stock,
+    AccountName, BuyerId, CommandSuccess, ConsumerName, IdempotencyFingerprint, Metadata, Money, OrderId,
+    PaymentReference, ProductDetails, ProductId, RefundId, ReservationId, SaleTerms, ShardId, ShopReference,
+    Sku, Stock, UnixMillis,
 };
 
 /// One chunk. [`SnapshotSection::write_order`] defines the write order, which puts referenced records first. Add new
@@ -45,9 +45,9 @@ pub(super) enum SnapshotSection {
     ProviderRefunds(Vec<ProviderRefundRow>),
     Lanes(Vec<LaneRow>),
     Consumers(Vec<(ConsumerName, u64)>),
-    /// Unacknowledged events. Only rules (state machine) version 1 keeps them in the state.
+    /// Unacknowledged events. Only state machine version 1 keeps them in the state.
     Outbox(Vec<OutboxPage>),
-    ProviderCursors(Vec<(AccountName, LogTime)>),
+    ProviderCursors(Vec<(AccountName, UnixMillis)>),
     /// Where the stored event history starts, and how often each event consumer was replayed.
     Journal(JournalState),
     ArchiveGeneration(u64),
@@ -56,20 +56,20 @@ pub(super) enum SnapshotSection {
     /// Records of the buyers whose personal data was erased.
     Tombstones(Vec<Tombstone>),
     /// The id that the next access list will get. An access list is a queue, waitlist or draw (lottery).
-    NextAccessList(WaitingListId),
-    AccessLists(Vec<WaitingList>),
+    NextWaitingList(WaitingListId),
+    WaitingLists(Vec<WaitingList>),
     /// The buyers' entries in the access lists.
-    AccessEntries(Vec<WaitingListEntry>),
+    WaitingListEntries(Vec<WaitingListEntry>),
     /// The opaque compare-and-set value that the shard stores for the node.
-    CasValue(NodeRegister),
+    CasValue(CasRegister),
 }
 
 /// The shard's scalar fields.
 #[derive(Encode, Decode)]
 pub(super) struct Header {
     pub(super) shard: ShardId,
-    pub(super) now: LogTime,
-    pub(super) rules_version: u16,
+    pub(super) now: UnixMillis,
+    pub(super) state_machine_version: u16,
     pub(super) secret: Option<[u8; 16]>,
     pub(super) event_sequence: u64,
 }
@@ -80,9 +80,9 @@ pub(super) struct ProductRow {
     pub(super) terms: SaleTerms,
     pub(super) details: Extension<ProductDetails>,
     pub(super) revision: u64,
-    pub(super) archived_at: Extension<Option<LogTime>>,
+    pub(super) archived_at: Extension<Option<UnixMillis>>,
     pub(super) stock: Stock,
-    pub(super) created_at: LogTime,
+    pub(super) created_at: UnixMillis,
     pub(super) paused: bool,
     pub(super) frozen: bool,
     pub(super) archived: bool,
@@ -99,7 +99,7 @@ pub(super) struct LaneRow {
 pub(super) struct ReservationRow {
     pub(super) id: ReservationId,
     pub(super) sequence_or_purge_time: u64,
-    pub(super) created_at: LogTime,
+    pub(super) created_at: UnixMillis,
     pub(super) price: Money,
     pub(super) metadata: Extension<Metadata>,
     pub(super) reference: Option<ShopReference>,
@@ -119,7 +119,7 @@ pub(super) struct OrderRow {
     pub(super) reference: Option<ShopReference>,
     pub(super) sku: Extension<Option<Sku>>,
     pub(super) payment: Option<PaymentReference>,
-    pub(super) created_at: LogTime,
+    pub(super) created_at: UnixMillis,
     pub(super) price: Money,
     pub(super) refunded: u64,
     pub(super) edits: Extension<ReservationEdits>,
@@ -141,7 +141,7 @@ pub(super) struct ProviderPaymentRow {
 #[derive(Encode, Decode)]
 pub(super) struct RefundRow {
     pub(super) id: RefundId,
-    pub(super) created_at: LogTime,
+    pub(super) created_at: UnixMillis,
     pub(super) amount: u64,
     pub(super) order: u32,
     pub(super) restock: bool,
@@ -165,7 +165,7 @@ pub(super) struct ArchivedUnitsRow {
 #[derive(Encode)]
 pub(super) struct IdempotencyRow {
     pub(super) key: IdempotencyFingerprint,
-    pub(super) created_at: LogTime,
+    pub(super) created_at: UnixMillis,
     pub(super) subject: u32,
     /// The buyer who sent the key, or `None` for an operator.
     pub(super) owner: Option<u32>,
@@ -214,9 +214,9 @@ impl SnapshotSection {
             SnapshotSection::ArchiveFiles(_) => 17,
             SnapshotSection::ArchivedUnits(_) => 18,
             SnapshotSection::Tombstones(_) => 19,
-            SnapshotSection::NextAccessList(_) => 20,
-            SnapshotSection::AccessLists(_) => 21,
-            SnapshotSection::AccessEntries(_) => 22,
+            SnapshotSection::NextWaitingList(_) => 20,
+            SnapshotSection::WaitingLists(_) => 21,
+            SnapshotSection::WaitingListEntries(_) => 22,
             SnapshotSection::CasValue(_) => 23,
             SnapshotSection::Footer(_) => 24,
         }

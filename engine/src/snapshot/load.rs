@@ -35,10 +35,10 @@ impl SnapshotLoader {
         }
     }
 
-    /// Sets the newest supported [rules version](crate::MAX_RULES_VERSION). See [`Shard::with_max_rules`].
+    /// Sets the newest supported [state machine version](crate::MAX_STATE_MACHINE_VERSION). See [`Shard::with_max_state_machine_version`].
     #[must_use]
-    pub fn with_max_rules(self, version: u16) -> SnapshotLoader {
-        SnapshotLoader { shard: self.shard.with_max_rules(version), ..self }
+    pub fn with_max_state_machine_version(self, version: u16) -> SnapshotLoader {
+        SnapshotLoader { shard: self.shard.with_max_state_machine_version(version), ..self }
     }
 
     /// Loads the next chunk. The loader must not be used after an error.
@@ -106,14 +106,14 @@ impl SnapshotLoader {
             SnapshotSection::Tombstones(rows) => {
                 rows.into_iter().try_for_each(|row| self.restore_tombstone(row))
             }
-            SnapshotSection::NextAccessList(id) => {
+            SnapshotSection::NextWaitingList(id) => {
                 self.shard.waiting_lists.set_next_list_id(id, &mut self.shard.digest);
                 Ok(())
             }
-            SnapshotSection::AccessLists(rows) => {
+            SnapshotSection::WaitingLists(rows) => {
                 rows.into_iter().try_for_each(|row| self.restore_waiting_list(row))
             }
-            SnapshotSection::AccessEntries(rows) => {
+            SnapshotSection::WaitingListEntries(rows) => {
                 rows.into_iter().try_for_each(|row| self.restore_waiting_list_entry(row))
             }
             SnapshotSection::CasValue(cas_value) => {
@@ -187,15 +187,15 @@ impl SnapshotLoader {
         if header.shard != self.shard.id {
             return Err(Error::WrongShard { found: header.shard, expected: self.shard.id });
         }
-        let max_rules_version = self.shard.max_rules_version;
-        if !(1..=max_rules_version).contains(&header.rules_version) {
-            return Err(Error::UnsupportedRulesVersion {
-                found: header.rules_version,
-                max_supported: max_rules_version,
+        let max_state_machine_version = self.shard.max_state_machine_version;
+        if !(1..=max_state_machine_version).contains(&header.state_machine_version) {
+            return Err(Error::UnsupportedStateMachineVersion {
+                found: header.state_machine_version,
+                max_supported: max_state_machine_version,
             });
         }
         self.shard.now = header.now;
-        self.shard.rules_version = header.rules_version;
+        self.shard.state_machine_version = header.state_machine_version;
         self.shard.secret = header.secret;
         self.shard.event_sequence = header.event_sequence;
         Ok(())

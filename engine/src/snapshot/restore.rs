@@ -28,7 +28,7 @@ use crate::types::archive::ArchiveFile;
 use crate::types::limits::CONSUMERS_MAX;
 use crate::types::view::ReservationStatus;
 use crate::types::waiting_lists::EntryStatus;
-use crate::types::{AccountName, BuyerId, ConsumerName, EventBlock, LogTime, ReservationId};
+use crate::types::{AccountName, BuyerId, ConsumerName, EventBlock, ReservationId, UnixMillis};
 
 impl SnapshotLoader {
     pub(super) fn restore_product(&mut self, row: ProductRow) -> Result<(), Error> {
@@ -199,7 +199,7 @@ impl SnapshotLoader {
 
     pub(super) fn restore_provider_cursor(
         &mut self,
-        (account, cursor): (AccountName, LogTime),
+        (account, cursor): (AccountName, UnixMillis),
     ) -> Result<(), Error> {
         check_absent(self.shard.provider_cursor(&account))?;
         self.shard.set_provider_cursor(account, cursor);

@@ -18,17 +18,17 @@ use crate::state::reservation::Reservation;
 use crate::state::saga::Saga;
 use crate::state::waiting_lists::WaitingListsSnapshot;
 use crate::state::{NO_SLOT, StorageSlot, hashing};
-use crate::types::command::NodeRegister;
+use crate::types::command::CasRegister;
 use crate::types::view::{OrderView, ReservationStatus, ReservationView};
-use crate::types::{AccountName, BuyerId, CommandSuccess, LogTime, ReservationId, ShardId};
+use crate::types::{AccountName, BuyerId, CommandSuccess, ReservationId, ShardId, UnixMillis};
 
 /// A point-in-time copy of a shard's state that can be sent to another thread. While it exists, the shard
 /// copies each storage page before its first write to that page. Cloning costs the same as taking a snapshot.
 #[derive(Clone)]
 pub struct StateSnapshot {
     pub(super) id: ShardId,
-    pub(super) now: LogTime,
-    pub(super) rules_version: u16,
+    pub(super) now: UnixMillis,
+    pub(super) state_machine_version: u16,
     pub(super) secret: Option<[u8; 16]>,
     pub(super) event_sequence: u64,
     pub(super) state_hash: u64,
@@ -46,9 +46,9 @@ pub struct StateSnapshot {
     pub(super) tombstones: Tombstones,
     /// The queues (waiting rooms), waitlists and draws (lotteries).
     pub(super) waiting_lists: WaitingListsSnapshot,
-    pub(super) provider_cursors: BTreeMap<AccountName, LogTime>,
+    pub(super) provider_cursors: BTreeMap<AccountName, UnixMillis>,
     /// An opaque compare-and-set value that the shard stores for the node.
-    pub(super) cas_value: NodeRegister,
+    pub(super) cas_value: CasRegister,
 }
 
 impl Shard {
@@ -58,7 +58,7 @@ impl Shard {
         StateSnapshot {
             id: self.id,
             now: self.now,
-            rules_version: self.rules_version,
+            state_machine_version: self.state_machine_version,
             secret: self.secret,
             event_sequence: self.event_sequence,
             state_hash: self.state_hash(),
@@ -132,7 +132,7 @@ impl StateSnapshot {
             digest.add(units.digest(self.product_hash(units.product), self.buyer_hash(units.buyer)));
         }
         self.tombstones.iter().for_each(|tombstone| digest.add(tombstone.digest()));
-        scalars_digest(self.now, self.rules_version, self.secret, self.event_sequence)
+        scalars_digest(self.now, self.state_machine_version, self.secret, self.event_sequence)
             .wrapping_add(digest.sum())
     }
 
@@ -173,7 +173,7 @@ impl StateSnapshot {
     }
 
     pub(crate) fn order_view(&self, order: &Order) -> OrderView {
-        order.view(self.products.at(order.product), self.buyers.at(order.buyer), self.rules_version)
+        order.view(self.products.at(order.product), self.buyers.at(order.buyer), self.state_machine_version)
     }
 
     /// Indexes the sagas by reservation id, because a snapshot has no indexes.

@@ -12,8 +12,8 @@ use crate::types::archive::ArchiveTotals;
 use crate::types::limits::{ARCHIVED_REFUNDS_MAX, RECORD_RETENTION};
 use crate::types::view::{CaptureStatus, OrderStatus, OrderView, RefundStatus, RefundView};
 use crate::types::{
-    BuyerId, IntentId, LogTime, MAX_RULES_VERSION, Metadata, Money, OrderId, PaymentReference, ProductId,
-    RefundId, ReservationId, ShopReference, Sku,
+    BuyerId, IntentId, MAX_STATE_MACHINE_VERSION, Metadata, Money, OrderId, PaymentReference, ProductId,
+    RefundId, ReservationId, ShopReference, Sku, UnixMillis,
 };
 
 /// An archived order with its refunds. Its encoding is stored in archive files and in the Raft log.
@@ -28,7 +28,7 @@ pub struct ArchivedOrder {
     metadata: Metadata,
     edits: ReservationEdits,
     payment_reference: Option<PaymentReference>,
-    pub(crate) created_at: LogTime,
+    pub(crate) created_at: UnixMillis,
     pub(crate) price: Money,
     refunded_amount: u64,
     quantity: u32,
@@ -43,7 +43,7 @@ pub struct ArchivedOrder {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 struct ArchivedRefund {
     id: RefundId,
-    created_at: LogTime,
+    created_at: UnixMillis,
     amount: u64,
     wants_restock: bool,
     provider: Option<Box<ProviderRefund>>,
@@ -113,7 +113,7 @@ impl ArchivedOrder {
             &self.product,
             None,
             &self.buyer,
-            MAX_RULES_VERSION,
+            MAX_STATE_MACHINE_VERSION,
         )
     }
 
@@ -161,7 +161,7 @@ impl ArchivedOrder {
 
     /// Returns whether the order meets the conditions for archiving. An archived order keeps meeting them, so
     /// this is false only for an order that did not come from an archive file.
-    pub(crate) fn is_archivable(&self, now: LogTime) -> bool {
+    pub(crate) fn is_archivable(&self, now: UnixMillis) -> bool {
         let refunds: Vec<Refund> = self.to_refunds(NO_SLOT).collect();
         can_archive_order(&self.to_order(NO_SLOT, NO_SLOT), &refunds.iter().collect::<Vec<_>>(), now)
     }
@@ -197,7 +197,7 @@ impl ArchivedOrder {
 
 /// Returns whether an order whose reservation was purged can leave memory: it needs no call to the provider,
 /// needs no attention from an operator, and no idempotency record refers to one of its refunds.
-pub(crate) fn can_archive_order(order: &Order, refunds: &[&Refund], now: LogTime) -> bool {
+pub(crate) fn can_archive_order(order: &Order, refunds: &[&Refund], now: UnixMillis) -> bool {
     let is_refund_settled = |refund: &&Refund| {
         refund.status() != RefundStatus::Pending
             && !refund.is_open(now)

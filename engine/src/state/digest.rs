@@ -4,7 +4,7 @@
 use bincode::Encode;
 
 use crate::codec;
-use crate::types::command::NodeRegister;
+use crate::types::command::CasRegister;
 
 /// 2^64 divided by the golden ratio: an odd constant that mixes bits well.
 const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
@@ -36,15 +36,15 @@ pub(crate) enum DigestKind {
     ArchiveFile,
     ArchivedUnits,
     Erasure,
-    AccessListCount,
-    AccessList,
-    AccessEntry,
+    WaitingListCount,
+    WaitingList,
+    WaitingListEntry,
     CasValue,
 }
 
 /// Returns the digest of the register, an opaque compare-and-set value that the shard stores for the node. It
 /// is 0 if the register was never written, so that states from earlier releases keep their hash.
-pub(crate) fn cas_value_digest(cas_value: &NodeRegister) -> u64 {
+pub(crate) fn cas_value_digest(cas_value: &CasRegister) -> u64 {
     if cas_value.version == 0 {
         return 0;
     }

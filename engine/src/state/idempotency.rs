@@ -1,5 +1,5 @@
 //! Idempotency records: the result of each successful request that had an idempotency key. They refer to
-//! other records by [`StorageSlot`], and are retained for one day by the replicated clock ([`LogTime`]).
+//! other records by [`StorageSlot`], and are retained for one day by the replicated clock ([`UnixMillis`]).
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use super::paged_slab::{PagedSlab, SlabSnapshot};
 use super::queue::PagedQueue;
 use super::{NO_SLOT, StorageSlot, hashing};
 use crate::types::limits::RECORD_RETENTION;
-use crate::types::{CommandSuccess, IdempotencyFingerprint, LogTime};
+use crate::types::{CommandSuccess, IdempotencyFingerprint, UnixMillis};
 
 /// The variant of a recorded [`CommandSuccess`]. With the record's `subject`, it is enough to rebuild the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -71,7 +71,7 @@ pub(crate) enum SubjectKind {
 #[derive(Clone)]
 pub(crate) struct IdempotencyRecord {
     pub(crate) key: IdempotencyFingerprint,
-    pub(crate) created_at: LogTime,
+    pub(crate) created_at: UnixMillis,
     /// The slot of the reservation, refund or stored result. [`ResultKind::subject`] says which.
     pub(crate) subject: StorageSlot,
     /// The buyer who sent the key, or [`NO_SLOT`] for an operator. Each buyer has a limited number of keys.
@@ -80,7 +80,7 @@ pub(crate) struct IdempotencyRecord {
 }
 
 impl IdempotencyRecord {
-    pub(crate) fn expires_at(&self) -> LogTime {
+    pub(crate) fn expires_at(&self) -> UnixMillis {
         self.created_at.after(RECORD_RETENTION)
     }
 
@@ -138,7 +138,7 @@ impl IdempotencyStore {
     }
 
     /// Removes the oldest record if it has expired by `now`.
-    pub(crate) fn pop_expired(&mut self, now: LogTime) -> Option<IdempotencyRecord> {
+    pub(crate) fn pop_expired(&mut self, now: UnixMillis) -> Option<IdempotencyRecord> {
         if self.records.nth(0)?.expires_at() > now {
             return None;
         }
@@ -149,12 +149,12 @@ impl IdempotencyStore {
     }
 
     /// Returns the expiry time of the `n`th oldest record, counting from 0.
-    pub(crate) fn nth_expiry(&self, n: usize) -> Option<LogTime> {
+    pub(crate) fn nth_expiry(&self, n: usize) -> Option<UnixMillis> {
         let record = self.records.nth(u32::try_from(n).ok()?)?;
         Some(record.expires_at())
     }
 
-    pub(crate) fn newest_created_at(&self) -> Option<LogTime> {
+    pub(crate) fn newest_created_at(&self) -> Option<UnixMillis> {
         Some(self.records.nth(self.records.len().checked_sub(1)?)?.created_at)
     }
 

@@ -16,8 +16,8 @@ use super::{NO_SLOT, StorageSlot, hashing};
 use crate::codec::Extension;
 use crate::types::view::{CaptureStatus, Dispute, OrderStatus, OrderView};
 use crate::types::{
-    AccountName, BuyerId, Currency, INITIAL_RULES_VERSION, IntentId, LogTime, Money, OrderId,
-    PaymentReference, ProductId, ReservationId, Sku,
+    AccountName, BuyerId, Currency, INITIAL_STATE_MACHINE_VERSION, IntentId, Money, OrderId,
+    PaymentReference, ProductId, ReservationId, Sku, UnixMillis,
 };
 
 /// An order's payment through the payment provider.
@@ -70,7 +70,7 @@ pub(crate) struct Order {
     pub(crate) sku: Option<Sku>,
     pub(crate) annotations: Annotations,
     pub(crate) payment_reference: Option<PaymentReference>,
-    pub(crate) created_at: LogTime,
+    pub(crate) created_at: UnixMillis,
     /// The total price, in minor units.
     pub(crate) amount: u64,
     /// The amount in succeeded refunds.
@@ -153,8 +153,8 @@ impl Order {
         };
     }
 
-    pub(crate) fn view(&self, product: &Product, buyer: &BuyerId, rules_version: u16) -> OrderView {
-        self.view_with_product_id(&product.id, product.details.sku.as_ref(), buyer, rules_version)
+    pub(crate) fn view(&self, product: &Product, buyer: &BuyerId, state_machine_version: u16) -> OrderView {
+        self.view_with_product_id(&product.id, product.details.sku.as_ref(), buyer, state_machine_version)
     }
 
     /// Like [`Order::view`], for callers that have no product record.
@@ -163,12 +163,15 @@ impl Order {
         product: &ProductId,
         product_sku: Option<&Sku>,
         buyer: &BuyerId,
-        rules_version: u16,
+        state_machine_version: u16,
     ) -> OrderView {
-        // Under rules (state machine) version 1, views are part of events that older replicas must encode
+        // Under state machine version 1, views are part of events that older replicas must encode
         // identically.
-        let returned =
-            if rules_version > INITIAL_RULES_VERSION { self.quantity - self.sold_units() } else { 0 };
+        let returned = if state_machine_version > INITIAL_STATE_MACHINE_VERSION {
+            self.quantity - self.sold_units()
+        } else {
+            0
+        };
         let dispute = self.disputes().iter().max_by_key(|dispute| dispute.is_open());
         OrderView {
             id: self.id,

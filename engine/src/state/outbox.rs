@@ -1,6 +1,6 @@
 //! The replicated state of event consumers.
 //!
-//! Under rules version 1 (the first version of the state machine), the outbox also holds the unacknowledged
+//! Under state machine version 1 (the first version of the state machine), the outbox also holds the unacknowledged
 //! events, encoded in append-only pages. A page is dropped as a whole, when all consumers have acknowledged
 //! it or the outbox is full. Later versions keep events only in each replica's journal: event files outside
 //! the replicated state.
@@ -16,7 +16,7 @@ use crate::types::limits::OUTBOX_BYTES_MAX;
 use crate::types::{ConsumerName, Event};
 
 /// The capacity of a page. All replicas must agree on page boundaries, so changing this constant or
-/// [`LAST_EVENT_BYTES`] needs a new [version of the state machine's rules](crate::MAX_RULES_VERSION).
+/// [`LAST_EVENT_BYTES`] needs a new [version of the state machine's rules](crate::MAX_STATE_MACHINE_VERSION).
 const PAGE_BYTES: usize = 32 << 10;
 /// The space reserved for a page's last event. A longer event, which is rare, doubles the page's allocation.
 const LAST_EVENT_BYTES: usize = 1 << 10;
@@ -86,7 +86,7 @@ pub(crate) struct Outbox {
     journal: JournalState,
 }
 
-/// The consumer state that rules version 2 adds.
+/// The consumer state that state machine version 2 adds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct JournalState {
     /// The event sequence number at which journaling started. The shard has had a consumer ever since, so
@@ -131,7 +131,7 @@ impl Outbox {
         state_hash.replace(old_digest, self.journal.digest());
     }
 
-    /// Drops the pages of rules version 1. Every replica has already handed their events to its journal.
+    /// Drops the pages of state machine version 1. Every replica has already handed their events to its journal.
     pub(crate) fn drop_pages(&mut self, state_hash: &mut DigestSum) {
         while !self.pages.is_empty() {
             self.drop_oldest_page(state_hash);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use super::StorageSlot;
-use crate::types::{LogTime, ReservationId};
+use crate::types::{ReservationId, UnixMillis};
 
 #[derive(Default)]
 pub(crate) struct PendingTaskIndex {
@@ -17,7 +17,7 @@ pub(crate) struct PendingTaskIndex {
     syncs: BTreeMap<ReservationId, BTreeSet<StorageSlot>>,
     /// When to stop polling each succeeded refund, which could still fail at the buyer's bank. Entries may be
     /// stale, so callers must check the record.
-    refund_poll_expiries: BTreeSet<(LogTime, ReservationId)>,
+    refund_poll_expiries: BTreeSet<(UnixMillis, ReservationId)>,
     /// Reservations that changed since the last [`PendingTaskIndex::take_changed`].
     changed_reservations: BTreeSet<ReservationId>,
 }
@@ -48,16 +48,16 @@ impl PendingTaskIndex {
     }
 
     /// Records that polling of a succeeded refund of `reservation` ends at `expires_at`.
-    pub(crate) fn add_refund_poll_expiry(&mut self, reservation: ReservationId, expires_at: LogTime) {
+    pub(crate) fn add_refund_poll_expiry(&mut self, reservation: ReservationId, expires_at: UnixMillis) {
         self.refund_poll_expiries.insert((expires_at, reservation));
     }
 
-    pub(crate) fn refund_poll_expiries(&self) -> impl Iterator<Item = LogTime> {
+    pub(crate) fn refund_poll_expiries(&self) -> impl Iterator<Item = UnixMillis> {
         self.refund_poll_expiries.iter().map(|&(expires_at, _)| expires_at)
     }
 
     /// Removes the earliest expiry due by `now`, marks its reservation as changed, and returns it.
-    pub(crate) fn pop_expired(&mut self, now: LogTime) -> Option<ReservationId> {
+    pub(crate) fn pop_expired(&mut self, now: UnixMillis) -> Option<ReservationId> {
         self.refund_poll_expiries.first().filter(|(expires_at, _)| *expires_at <= now)?;
         let (_, reservation) = self.refund_poll_expiries.pop_first()?;
         self.changed_reservations.insert(reservation);
@@ -136,13 +136,13 @@ mod tests {
     #[test]
     fn expiries_pop_when_due() {
         let mut index = PendingTaskIndex::default();
-        [(1, 20), (2, 10), (1, 20)]
-            .into_iter()
-            .for_each(|(number, expires_at)| index.add_refund_poll_expiry(id(number), LogTime(expires_at)));
-        assert_eq!(index.pop_expired(LogTime(9)), None);
-        assert_eq!(index.pop_expired(LogTime(20)), Some(id(2)));
-        assert_eq!(index.pop_expired(LogTime(20)), Some(id(1)));
-        assert_eq!(index.pop_expired(LogTime(20)), None);
+        [(1, 20), (2, 10), (1, 20)].into_iter().for_each(|(number, expires_at)| {
+            index.add_refund_poll_expiry(id(number), UnixMillis(expires_at))
+        });
+        assert_eq!(index.pop_expired(UnixMillis(9)), None);
+        assert_eq!(index.pop_expired(UnixMillis(20)), Some(id(2)));
+        assert_eq!(index.pop_expired(UnixMillis(20)), Some(id(1)));
+        assert_eq!(index.pop_expired(UnixMillis(20)), None);
         assert_eq!(index.take_changed().into_iter().collect::<Vec<_>>(), [1, 2].map(id));
     }
 

@@ -12,7 +12,7 @@ use crate::codec::Extension;
 use crate::lanes::whole_product_view;
 use crate::types::view::ProductView;
 use crate::types::{
-    ConflictState, GroupId, LogTime, ProductDetails, ProductId, ProductStatus, Refusal, SaleTerms, Stock,
+    ConflictState, GroupId, ProductDetails, ProductId, ProductStatus, Refusal, SaleTerms, Stock, UnixMillis,
 };
 
 #[derive(Clone)]
@@ -22,14 +22,14 @@ pub(crate) struct Product {
     pub(crate) details: Extension<ProductDetails>,
     pub(crate) revision: u64,
     pub(crate) stock: Stock,
-    pub(crate) created_at: LogTime,
+    pub(crate) created_at: UnixMillis,
     pub(crate) paused: bool,
     /// Whether the shard took the product off sale after an invariant violation.
     pub(crate) frozen: bool,
     pub(crate) archived: bool,
-    /// When the product was archived, or when rules (state machine) version 2 was activated if that was
+    /// When the product was archived, or when state machine version 2 was activated if that was
     /// later.
-    pub(crate) archived_at: Option<LogTime>,
+    pub(crate) archived_at: Option<UnixMillis>,
     /// The local number of the product's group (the products whose ids share the part before the first dot).
     pub(crate) group: u32,
     /// The keyed hash of the id.
@@ -57,7 +57,7 @@ pub(crate) struct ChangeTracking {
 }
 
 impl Product {
-    pub(crate) fn new(id: ProductId, terms: SaleTerms, now: LogTime) -> Product {
+    pub(crate) fn new(id: ProductId, terms: SaleTerms, now: UnixMillis) -> Product {
         let units = terms.stock;
         Product {
             stock: Stock { total: units, available: units, held: 0, sold: 0, version: 1 },
@@ -105,7 +105,7 @@ impl Product {
         self.stock = Stock { version: self.stock.version, ..stock };
     }
 
-    pub(crate) fn status(&self, now: LogTime) -> ProductStatus {
+    pub(crate) fn status(&self, now: UnixMillis) -> ProductStatus {
         if self.archived {
             ProductStatus::Archived
         } else if self.frozen {
@@ -125,16 +125,16 @@ impl Product {
 
     /// Returns whether the product was archived at or before `archived_by`, has no held units and is not
     /// frozen.
-    pub(crate) fn is_sale_finished(&self, archived_by: LogTime) -> bool {
+    pub(crate) fn is_sale_finished(&self, archived_by: UnixMillis) -> bool {
         self.archived_at.is_some_and(|time| time <= archived_by) && self.stock.held == 0 && !self.frozen
     }
 
     /// Returns the refusal for a command that the product's payment mode does not support.
-    pub(crate) fn payment_mode_mismatch(&self, now: LogTime) -> Refusal {
+    pub(crate) fn payment_mode_mismatch(&self, now: UnixMillis) -> Refusal {
         Refusal::Conflict(ConflictState::PaymentModeMismatch(self.status(now), self.terms.payment_mode))
     }
 
-    pub(crate) fn view(&self, now: LogTime) -> ProductView {
+    pub(crate) fn view(&self, now: UnixMillis) -> ProductView {
         ProductView {
             id: self.id.clone(),
             terms: self.terms.clone(),
@@ -148,7 +148,7 @@ impl Product {
     }
 
     /// Like [`Product::view`], but in lane 0 it includes the other lanes as they were last reported.
-    pub(crate) fn view_across_lanes(&self, now: LogTime) -> ProductView {
+    pub(crate) fn view_across_lanes(&self, now: UnixMillis) -> ProductView {
         whole_product_view(self.view(now), self.lane.iter().flat_map(|lane| &lane.usage_reports).copied())
     }
 
@@ -188,7 +188,7 @@ pub(crate) struct Products {
     by_id: BTreeMap<ProductId, StorageSlot>,
     /// Each group's number and oldest product.
     groups: BTreeMap<String, (u32, StorageSlot)>,
-    sale_timers: BTreeSet<(LogTime, ProductId)>,
+    sale_timers: BTreeSet<(UnixMillis, ProductId)>,
     /// The products that changed since the last [`Products::flush_digests`].
     dirty_slots: Vec<StorageSlot>,
     /// The products that changed since the last [`Products::take_changed`].
@@ -302,7 +302,7 @@ impl Products {
 
     /// Records `now` as the time of archiving, if the product is archived and has no such time yet. Clients
     /// see no change.
-    pub(crate) fn record_archive_time(&mut self, slot: StorageSlot, now: LogTime) {
+    pub(crate) fn record_archive_time(&mut self, slot: StorageSlot, now: UnixMillis) {
         if self.at(slot).archived {
             self.mark_dirty_mut(slot).archived_at.get_or_insert(now);
         }
@@ -323,7 +323,7 @@ impl Products {
     }
 
     /// Sets timers for the product's future opening and closing times.
-    pub(crate) fn set_sale_timers(&mut self, slot: StorageSlot, now: LogTime) {
+    pub(crate) fn set_sale_timers(&mut self, slot: StorageSlot, now: UnixMillis) {
         let product = self.pages.at(slot);
         if product.archived {
             return;
@@ -342,17 +342,17 @@ impl Products {
     }
 
     /// Returns the next time at which a sale opens or closes.
-    pub(crate) fn next_scheduled_time(&self) -> Option<LogTime> {
+    pub(crate) fn next_scheduled_time(&self) -> Option<UnixMillis> {
         self.sale_timers.first().map(|&(time, _)| time)
     }
 
     /// Iterates over all opening and closing times in order.
-    pub(crate) fn scheduled_times(&self) -> impl Iterator<Item = LogTime> {
+    pub(crate) fn scheduled_times(&self) -> impl Iterator<Item = UnixMillis> {
         self.sale_timers.iter().map(|&(time, _)| time)
     }
 
     /// Removes the earliest opening or closing timer if its time equals `due_at`, and returns its product.
-    pub(crate) fn pop_sale_timer(&mut self, due_at: LogTime) -> Option<StorageSlot> {
+    pub(crate) fn pop_sale_timer(&mut self, due_at: UnixMillis) -> Option<StorageSlot> {
         if self.next_scheduled_time() != Some(due_at) {
             return None;
         }
@@ -425,6 +425,6 @@ impl Products {
     }
 }
 
-fn open_and_close_times(terms: &SaleTerms) -> impl Iterator<Item = LogTime> + use<> {
+fn open_and_close_times(terms: &SaleTerms) -> impl Iterator<Item = UnixMillis> + use<> {
     [Some(terms.opens_at), terms.closes_at].into_iter().flatten()
 }

@@ -8,7 +8,7 @@ use bincode::{Decode, Encode};
 
 use super::digest::{DigestKind, DigestMixer};
 use crate::types::limits::RECENT_PROVIDER_EVENTS_MAX;
-use crate::types::{AccountName, LogTime};
+use crate::types::{AccountName, UnixMillis};
 
 /// Counts the events received for one provider object, and how many of them a poll has covered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -58,7 +58,7 @@ impl RecentEventHashes {
 }
 
 /// Returns the digest of an account's cursor: the time up to which its events have been handled.
-pub(crate) fn digest_of_cursor(account: &AccountName, cursor: LogTime) -> u64 {
+pub(crate) fn digest_of_cursor(account: &AccountName, cursor: UnixMillis) -> u64 {
     DigestMixer::new(DigestKind::ProviderCursor).mix_text(Some(account)).mix_u64(cursor.0).finish()
 }
 

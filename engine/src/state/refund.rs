@@ -12,7 +12,7 @@ use super::{StorageSlot, hashing};
 use crate::codec::Extension;
 use crate::types::limits::REFUND_RECHECK_PERIOD;
 use crate::types::view::{RefundStatus, RefundView};
-use crate::types::{Currency, DeclineCode, LogTime, Money, OrderId, ProviderRefundId, RefundId};
+use crate::types::{Currency, DeclineCode, Money, OrderId, ProviderRefundId, RefundId, UnixMillis};
 
 /// The provider-side state of a refund.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -64,7 +64,7 @@ impl ProviderRefund {
 #[derive(Clone)]
 pub(crate) struct Refund {
     pub(crate) id: RefundId,
-    pub(crate) created_at: LogTime,
+    pub(crate) created_at: UnixMillis,
     /// The amount, in minor units of the order's currency.
     pub(crate) amount: u64,
     pub(crate) order: StorageSlot,
@@ -102,13 +102,13 @@ impl Refund {
     /// no calls. A refund that is pending or needs a poll has no end time (`NEVER`). A succeeded refund is
     /// polled for a limited period, because it can still fail at the buyer's bank. Assumes that the payment
     /// is captured.
-    pub(crate) fn open_until(&self) -> Option<LogTime> {
+    pub(crate) fn open_until(&self) -> Option<UnixMillis> {
         // A refund made directly at the provider is never polled individually. The provider's events announce
         // its changes.
         let provider = self.provider.as_ref().filter(|_| self.origin() != RefundOrigin::AtProvider)?;
         match provider.status {
-            _ if provider.needs_poll() => Some(LogTime::NEVER),
-            RefundStatus::Pending => Some(LogTime::NEVER),
+            _ if provider.needs_poll() => Some(UnixMillis::NEVER),
+            RefundStatus::Pending => Some(UnixMillis::NEVER),
             RefundStatus::Succeeded => {
                 provider.id.as_ref().map(|_| self.created_at.after(REFUND_RECHECK_PERIOD))
             }
@@ -116,7 +116,7 @@ impl Refund {
         }
     }
 
-    pub(crate) fn is_open(&self, now: LogTime) -> bool {
+    pub(crate) fn is_open(&self, now: UnixMillis) -> bool {
         self.open_until().is_some_and(|until| now < until)
     }
 

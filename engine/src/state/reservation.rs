@@ -11,7 +11,7 @@ use super::{StorageSlot, hashing};
 use crate::codec::Extension;
 use crate::types::limits::{EXTERNAL_PAYMENT_GRACE, PROVIDER_PAYMENT_GRACE};
 use crate::types::view::{PaymentView, ReservationStatus, ReservationView};
-use crate::types::{BuyerId, Currency, LogDuration, LogTime, Money, OrderId, ProductId, ReservationId};
+use crate::types::{BuyerId, Currency, DurationMillis, Money, OrderId, ProductId, ReservationId, UnixMillis};
 
 #[derive(Clone)]
 pub(crate) struct Reservation {
@@ -19,7 +19,7 @@ pub(crate) struct Reservation {
     /// While the reservation is live: the sequence number of its creation event, which orders reservations
     /// created at the same time. Once it is final: the time at which it will be purged.
     pub(crate) sequence_or_purge_time: u64,
-    pub(crate) created_at: LogTime,
+    pub(crate) created_at: UnixMillis,
     /// The total price including added charges such as shipping, in minor units.
     pub(crate) amount: u64,
     pub(crate) annotations: Annotations,
@@ -35,18 +35,18 @@ pub(crate) struct Reservation {
 }
 
 impl Reservation {
-    pub(crate) fn expires_at(&self) -> LogTime {
-        self.created_at.after(LogDuration(u64::from(self.hold_ms)))
+    pub(crate) fn expires_at(&self) -> UnixMillis {
+        self.created_at.after(DurationMillis(u64::from(self.hold_ms)))
     }
 
     /// Returns the deadline for confirming a payment that the shop collects, regardless of when the payment
     /// started.
-    pub(crate) fn confirm_by(&self) -> LogTime {
+    pub(crate) fn confirm_by(&self) -> UnixMillis {
         self.expires_at().after(EXTERNAL_PAYMENT_GRACE)
     }
 
     /// Returns the time at which the units are released even if a provider payment is still in progress.
-    pub(crate) fn release_by(&self) -> LogTime {
+    pub(crate) fn release_by(&self) -> UnixMillis {
         self.expires_at().after(PROVIDER_PAYMENT_GRACE)
     }
 
@@ -94,12 +94,12 @@ impl Reservation {
     }
 
     /// Returns when the reservation will be purged. Only valid once it is final.
-    pub(crate) fn retained_until(&self) -> LogTime {
-        LogTime(self.sequence_or_purge_time)
+    pub(crate) fn retained_until(&self) -> UnixMillis {
+        UnixMillis(self.sequence_or_purge_time)
     }
 
     /// Returns when the hold or the payment times out, or `None` if the reservation is final.
-    pub(crate) fn deadline(&self, saga_deadline: impl FnOnce() -> Option<LogTime>) -> Option<LogTime> {
+    pub(crate) fn deadline(&self, saga_deadline: impl FnOnce() -> Option<UnixMillis>) -> Option<UnixMillis> {
         match self.status {
             ReservationStatus::Held => Some(self.expires_at()),
             ReservationStatus::Paying => Some(saga_deadline().unwrap_or(self.confirm_by())),

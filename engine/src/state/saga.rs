@@ -19,8 +19,8 @@ use crate::types::limits::{
 use crate::types::saga::{IntentOptions, PaymentParams};
 use crate::types::view::{AlarmCounts, PaymentError, PaymentStatus, PaymentView, ReservationStatus};
 use crate::types::{
-    AccountName, IntentId, LogDuration, LogTime, NextAction, OrderId, PaymentMethod, ProviderRefundId,
-    ReservationId, ReturnUrl,
+    AccountName, DurationMillis, IntentId, NextAction, OrderId, PaymentMethod, ProviderRefundId,
+    ReservationId, ReturnUrl, UnixMillis,
 };
 
 /// The stage of a payment attempt. See `shard/saga` for the transition table.
@@ -64,30 +64,30 @@ pub(crate) struct PaymentAttempt {
     pub(crate) return_url: Option<ReturnUrl>,
     /// The id of the order to create.
     pub(crate) order: OrderId,
-    pub(crate) requested_at: LogTime,
+    pub(crate) requested_at: UnixMillis,
     /// The time just before the first request to the provider.
-    pub(crate) started_at: Option<LogTime>,
+    pub(crate) started_at: Option<UnixMillis>,
     /// When the current step (the payment or a compensating refund) began. No request for the step can have
     /// reached the provider earlier. When a compensating refund succeeds, this time is reset and marks the
     /// start of the refund's polling period.
-    pub(crate) step_started_at: LogTime,
+    pub(crate) step_started_at: UnixMillis,
     pub(crate) stage: PaymentStage,
     pub(crate) intent: Option<IntentId>,
-    pub(crate) capture_before: Option<LogTime>,
+    pub(crate) capture_before: Option<UnixMillis>,
     /// The provider's id of the compensating refund. It is kept after the refund succeeds.
     pub(crate) compensating_refund_id: Option<ProviderRefundId>,
     pub(crate) error: Option<PaymentError>,
     pub(crate) event_counter: ProviderEventCounter,
 }
 
-/// The parts of a payment attempt that were added in rules (state machine) version 2. They are not set under
+/// The parts of a payment attempt that were added in state machine version 2. They are not set under
 /// version 1.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct AttemptTerms {
     /// The total to charge. The reservation's total can change while this attempt is still being cancelled.
     pub(crate) amount: Option<u64>,
     /// The time allowed for the authorization, if not [`PAYMENT_WINDOW`]. It is set when the attempt starts.
-    pub(crate) authorization_window: Option<LogDuration>,
+    pub(crate) authorization_window: Option<DurationMillis>,
     /// The options for the payment intent. They are kept until the intent is confirmed.
     pub(crate) intent_options: Option<Box<IntentOptions>>,
 }
@@ -97,7 +97,7 @@ impl PaymentAttempt {
         order: OrderId,
         params: &PaymentParams,
         terms: AttemptTerms,
-        now: LogTime,
+        now: UnixMillis,
     ) -> PaymentAttempt {
         PaymentAttempt {
             account: params.account.clone(),
@@ -139,15 +139,15 @@ impl PaymentAttempt {
     /// Returns the time until which the attempt is open, or `None` if it needs no calls. Unfinished work has
     /// no end time (`NEVER`). A succeeded refund is polled for a limited period, because it can still fail at
     /// the buyer's bank.
-    pub(crate) fn open_until(&self) -> Option<LogTime> {
+    pub(crate) fn open_until(&self) -> Option<UnixMillis> {
         match self.stage {
             PaymentStage::Captured => None,
-            PaymentStage::Closed if self.needs_poll() => Some(LogTime::NEVER),
+            PaymentStage::Closed if self.needs_poll() => Some(UnixMillis::NEVER),
             PaymentStage::Closed => self
                 .compensating_refund_id
                 .as_ref()
                 .map(|_| self.step_started_at.after(REFUND_RECHECK_PERIOD)),
-            _ => Some(LogTime::NEVER),
+            _ => Some(UnixMillis::NEVER),
         }
     }
 
@@ -158,15 +158,15 @@ impl PaymentAttempt {
 
     /// Returns the authorization deadline: the end of the payment window, capped at `release_by`. For a
     /// queued attempt it is `release_by`.
-    pub(crate) fn pay_by(&self, release_by: LogTime) -> LogTime {
+    pub(crate) fn pay_by(&self, release_by: UnixMillis) -> UnixMillis {
         let window = self.terms.authorization_window.unwrap_or(PAYMENT_WINDOW);
         self.started_at.map_or(release_by, |started_at| started_at.after(window).min(release_by))
     }
 
     /// Returns when the attempt is abandoned if no result arrives. If the intent may have been authorized
-    /// unnoticed, the leader gets some time after `pay_by` to check. Rules version 1 has no such grace
+    /// unnoticed, the leader gets some time after `pay_by` to check. State machine version 1 has no such grace
     /// period.
-    fn times_out_at(&self, release_by: LogTime) -> LogTime {
+    fn times_out_at(&self, release_by: UnixMillis) -> UnixMillis {
         let pay_by = self.pay_by(release_by);
         let has_grace = self.terms.authorization_window.is_some() && self.intent.is_some();
         if has_grace { pay_by.after(FINAL_PAYMENT_CHECK_GRACE).min(release_by) } else { pay_by }
@@ -185,7 +185,7 @@ impl PaymentAttempt {
         }
     }
 
-    fn view(&self, attempt: u8, release_by: LogTime, is_paying: bool) -> PaymentView {
+    fn view(&self, attempt: u8, release_by: UnixMillis, is_paying: bool) -> PaymentView {
         let next_action = match &self.stage {
             PaymentStage::RequiresAction(action) => Some(action.clone()),
             _ => None,
@@ -238,17 +238,17 @@ impl Saga {
     }
 
     /// Iterates over [`PaymentAttempt::open_until`] of the attempts, skipping `None`.
-    pub(crate) fn open_until(&self) -> impl Iterator<Item = LogTime> {
+    pub(crate) fn open_until(&self) -> impl Iterator<Item = UnixMillis> {
         self.attempts.iter().filter_map(PaymentAttempt::open_until)
     }
 
-    pub(crate) fn is_open(&self, now: LogTime) -> bool {
+    pub(crate) fn is_open(&self, now: UnixMillis) -> bool {
         self.open_until().any(|until| now < until)
     }
 
     /// Returns when a `Paying` reservation times out. That is the last attempt's timeout if the attempt can
     /// still be authorized, and otherwise `release_by`.
-    pub(crate) fn deadline(&self, release_by: LogTime) -> LogTime {
+    pub(crate) fn deadline(&self, release_by: UnixMillis) -> UnixMillis {
         self.attempts
             .last()
             .filter(|last| last.can_be_authorized())
@@ -256,20 +256,20 @@ impl Saga {
     }
 
     /// Returns a view of the last attempt.
-    pub(crate) fn view(&self, release_by: LogTime, status: ReservationStatus) -> Option<PaymentView> {
+    pub(crate) fn view(&self, release_by: UnixMillis, status: ReservationStatus) -> Option<PaymentView> {
         let is_paying = status == ReservationStatus::Paying;
         Some(self.attempts.last()?.view(self.last_attempt_number(), release_by, is_paying))
     }
 
     /// Returns a view of the last attempt with the status fixed at `Declined`. A replayed response then stays
     /// the same, even if the attempt has since moved to another stage.
-    pub(crate) fn view_after_failure(&self, release_by: LogTime) -> Option<PaymentView> {
+    pub(crate) fn view_after_failure(&self, release_by: UnixMillis) -> Option<PaymentView> {
         let view = self.view(release_by, ReservationStatus::Held)?;
         Some(PaymentView { status: PaymentStatus::Declined, ..view })
     }
 
     /// Returns a view of an attempt as it was when requested. Its amount was then the reservation's total.
-    pub(crate) fn initial_view(attempt: u8, release_by: LogTime) -> PaymentView {
+    pub(crate) fn initial_view(attempt: u8, release_by: UnixMillis) -> PaymentView {
         let (status, amount) = (PaymentStatus::Queued, Extension(None));
         PaymentView { status, attempt, amount, pay_by: release_by, next_action: None, error: None }
     }

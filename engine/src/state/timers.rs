@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use super::slot_lists::SlotLists;
 use super::{InvariantViolation, NO_SLOT, StorageSlot};
-use crate::types::LogTime;
+use crate::types::UnixMillis;
 
 /// The reservations with the same deadline.
 struct DeadlineBucket {
@@ -20,7 +20,7 @@ struct DeadlineBucket {
 /// A shard's reservation timers. Updates are O(1), plus a search among the distinct deadlines.
 pub(crate) struct ReservationTimers {
     lists: SlotLists,
-    deadlines: BTreeMap<LogTime, DeadlineBucket>,
+    deadlines: BTreeMap<UnixMillis, DeadlineBucket>,
     retained_head: StorageSlot,
 }
 
@@ -32,7 +32,7 @@ impl Default for ReservationTimers {
 
 impl ReservationTimers {
     /// Sets the timer of a reservation that is held or being paid.
-    pub(crate) fn arm(&mut self, deadline: LogTime, slot: StorageSlot) {
+    pub(crate) fn arm(&mut self, deadline: UnixMillis, slot: StorageSlot) {
         // Fast path: holds on one product have the same duration, so most share the latest deadline.
         let mut last = self.deadlines.last_entry().filter(|last| *last.key() == deadline);
         let bucket = match &mut last {
@@ -43,7 +43,7 @@ impl ReservationTimers {
         bucket.count += 1;
     }
 
-    pub(crate) fn disarm(&mut self, deadline: LogTime, slot: StorageSlot) {
+    pub(crate) fn disarm(&mut self, deadline: UnixMillis, slot: StorageSlot) {
         let Some(bucket) = self.deadlines.get_mut(&deadline) else { return };
         if !self.lists.contains(slot) {
             return;
@@ -57,7 +57,11 @@ impl ReservationTimers {
 
     /// Checks that the reservation has a timer and that some timer is set for `deadline`. It does not check
     /// that the reservation's own timer has that deadline, which would need a scan.
-    pub(crate) fn check_armed(&self, deadline: LogTime, slot: StorageSlot) -> Result<(), InvariantViolation> {
+    pub(crate) fn check_armed(
+        &self,
+        deadline: UnixMillis,
+        slot: StorageSlot,
+    ) -> Result<(), InvariantViolation> {
         let is_armed = self.lists.contains(slot) && self.deadlines.contains_key(&deadline);
         if is_armed { Ok(()) } else { Err(InvariantViolation) }
     }
@@ -66,17 +70,17 @@ impl ReservationTimers {
         self.lists.prefetch(slot);
     }
 
-    pub(crate) fn next_deadline(&self) -> Option<LogTime> {
+    pub(crate) fn next_deadline(&self) -> Option<UnixMillis> {
         self.deadlines.first_key_value().map(|(&deadline, _)| deadline)
     }
 
-    pub(crate) fn slots_due_at(&self, due_at: LogTime) -> impl Iterator<Item = StorageSlot> {
+    pub(crate) fn slots_due_at(&self, due_at: UnixMillis) -> impl Iterator<Item = StorageSlot> {
         let first = self.deadlines.get(&due_at).map_or(NO_SLOT, |bucket| bucket.first);
         self.lists.iter(first)
     }
 
     /// Removes all remaining timers with this deadline.
-    pub(crate) fn clear(&mut self, deadline: LogTime) {
+    pub(crate) fn clear(&mut self, deadline: UnixMillis) {
         let Some(mut bucket) = self.deadlines.remove(&deadline) else { return };
         while bucket.first != NO_SLOT {
             let slot = bucket.first;
@@ -85,7 +89,7 @@ impl ReservationTimers {
     }
 
     /// Iterates over the deadlines in order, each with its number of timers.
-    pub(crate) fn deadline_counts(&self) -> impl Iterator<Item = (LogTime, usize)> {
+    pub(crate) fn deadline_counts(&self) -> impl Iterator<Item = (UnixMillis, usize)> {
         self.deadlines.iter().map(|(&deadline, bucket)| (deadline, bucket.count as usize))
     }
 
@@ -117,24 +121,24 @@ mod tests {
     fn deadlines_are_sorted_with_counts() {
         let mut timers = ReservationTimers::default();
         for (deadline, slot) in [(30, 0), (10, 1), (30, 2), (20, 3)] {
-            timers.arm(LogTime(deadline), slot);
+            timers.arm(UnixMillis(deadline), slot);
         }
-        timers.disarm(LogTime(20), 3);
-        assert_eq!(timers.deadline_counts().collect::<Vec<_>>(), [(LogTime(10), 1), (LogTime(30), 2)]);
-        assert_eq!(timers.next_deadline(), Some(LogTime(10)));
-        assert_eq!(timers.slots_due_at(LogTime(30)).collect::<Vec<_>>(), [0, 2]);
+        timers.disarm(UnixMillis(20), 3);
+        assert_eq!(timers.deadline_counts().collect::<Vec<_>>(), [(UnixMillis(10), 1), (UnixMillis(30), 2)]);
+        assert_eq!(timers.next_deadline(), Some(UnixMillis(10)));
+        assert_eq!(timers.slots_due_at(UnixMillis(30)).collect::<Vec<_>>(), [0, 2]);
     }
 
     #[test]
     fn missing_timer_is_detected() {
         let mut timers = ReservationTimers::default();
-        timers.arm(LogTime(10), 1);
-        assert_eq!(timers.check_armed(LogTime(10), 1), Ok(()));
-        assert_eq!(timers.check_armed(LogTime(11), 1), Err(InvariantViolation));
-        assert_eq!(timers.check_armed(LogTime(10), 2), Err(InvariantViolation));
-        timers.disarm(LogTime(10), 2);
-        timers.disarm(LogTime(11), 1);
-        assert_eq!(timers.check_armed(LogTime(10), 1), Ok(()));
+        timers.arm(UnixMillis(10), 1);
+        assert_eq!(timers.check_armed(UnixMillis(10), 1), Ok(()));
+        assert_eq!(timers.check_armed(UnixMillis(11), 1), Err(InvariantViolation));
+        assert_eq!(timers.check_armed(UnixMillis(10), 2), Err(InvariantViolation));
+        timers.disarm(UnixMillis(10), 2);
+        timers.disarm(UnixMillis(11), 1);
+        assert_eq!(timers.check_armed(UnixMillis(10), 1), Ok(()));
     }
 
     #[test]
@@ -150,9 +154,9 @@ mod tests {
     #[test]
     fn clear_removes_all_timers() {
         let mut timers = ReservationTimers::default();
-        (0..3).for_each(|slot| timers.arm(LogTime(10), slot));
-        timers.clear(LogTime(10));
+        (0..3).for_each(|slot| timers.arm(UnixMillis(10), slot));
+        timers.clear(UnixMillis(10));
         assert_eq!(timers.next_deadline(), None);
-        assert_eq!(timers.check_armed(LogTime(10), 1), Err(InvariantViolation));
+        assert_eq!(timers.check_armed(UnixMillis(10), 1), Err(InvariantViolation));
     }
 }

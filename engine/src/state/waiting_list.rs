@@ -13,7 +13,7 @@ use super::digest::{self, DigestKind, DigestMixer};
 use crate::types::waiting_lists::{
     DrawProgress, DrawSettings, DrawTicket, EntryStatus, QueueSettings, WaitingListId,
 };
-use crate::types::{BuyerId, GroupId, LogDuration, LogTime, ReservationId};
+use crate::types::{BuyerId, DurationMillis, GroupId, ReservationId, UnixMillis};
 
 #[derive(Clone, Encode, Decode)]
 pub(crate) struct WaitingList {
@@ -36,7 +36,7 @@ pub(crate) enum WaitingListKind {
 
 impl WaitingList {
     pub(crate) fn digest(&self) -> u64 {
-        DigestMixer::new(DigestKind::AccessList).mix_encoded(self).finish()
+        DigestMixer::new(DigestKind::WaitingList).mix_encoded(self).finish()
     }
 
     pub(crate) fn queue(&self) -> Option<&QueueRecord> {
@@ -59,7 +59,7 @@ pub(crate) struct QueueRecord {
     /// The earliest time of the next admission under the rate limit, in microseconds.
     pub(crate) next_admission_us: u64,
     /// When the group sold out or ended, or when the last buyer joined after that.
-    pub(crate) finished_at: Option<LogTime>,
+    pub(crate) finished_at: Option<UnixMillis>,
     pub(crate) admission_slots: AdmissionSlotUsage,
     pub(crate) admitted_total: u64,
     /// The number of admissions that ended without a hold or an order although units were free.
@@ -74,16 +74,16 @@ pub(crate) struct AdmissionSlotUsage {
     pub(crate) active: u32,
     busy_ms: u64,
     releases: u64,
-    updated_at: LogTime,
+    updated_at: UnixMillis,
 }
 
 impl AdmissionSlotUsage {
-    pub(crate) fn acquire(&mut self, now: LogTime) {
+    pub(crate) fn acquire(&mut self, now: UnixMillis) {
         (self.busy_ms, self.updated_at) = (self.busy_ms_at(now), now);
         self.active = self.active.saturating_add(1);
     }
 
-    pub(crate) fn release(&mut self, now: LogTime, max_active: u32) {
+    pub(crate) fn release(&mut self, now: UnixMillis, max_active: u32) {
         (self.busy_ms, self.updated_at) = (self.busy_ms_at(now), now);
         self.active = self.active.saturating_sub(1);
         self.releases = self.releases.saturating_add(1);
@@ -95,11 +95,11 @@ impl AdmissionSlotUsage {
     }
 
     /// Returns the mean time for which a buyer keeps a slot, capped at `admission`.
-    pub(crate) fn mean_occupancy_time(&self, now: LogTime, admission: LogDuration) -> LogDuration {
-        self.busy_ms_at(now).checked_div(self.releases).map_or(admission, LogDuration).min(admission)
+    pub(crate) fn mean_occupancy_time(&self, now: UnixMillis, admission: DurationMillis) -> DurationMillis {
+        self.busy_ms_at(now).checked_div(self.releases).map_or(admission, DurationMillis).min(admission)
     }
 
-    fn busy_ms_at(&self, now: LogTime) -> u64 {
+    fn busy_ms_at(&self, now: UnixMillis) -> u64 {
         self.busy_ms.saturating_add(now.since(self.updated_at).0.saturating_mul(self.active.into()))
     }
 }
@@ -114,7 +114,7 @@ pub(crate) struct DrawRecord {
     pub(crate) is_current_mode: bool,
     /// For each product, the units available when entries closed, and those not yet won.
     pub(crate) stock: BTreeMap<StorageSlot, (u64, u64)>,
-    pub(crate) done_at: Option<LogTime>,
+    pub(crate) done_at: Option<UnixMillis>,
 }
 
 /// An entry's priority class, stored in the top two bits of its sort key. The key's low 32 bits are the
@@ -149,8 +149,8 @@ pub(crate) struct WaitingListEntry {
     /// The entry's order in its list. See [`PriorityTier`].
     pub(crate) sort_key: u64,
     pub(crate) status: EntryStatus,
-    /// When an admission ends, or an ended entry is deleted. [`LogTime::NEVER`] for other entries.
-    pub(crate) deadline: LogTime,
+    /// When an admission ends, or an ended entry is deleted. [`UnixMillis::NEVER`] for other entries.
+    pub(crate) deadline: UnixMillis,
     pub(crate) product: StorageSlot,
     pub(crate) quantity: u32,
     /// Boxed because a waiting queue or waitlist entry has neither id.
@@ -185,7 +185,7 @@ impl WaitingListEntry {
     }
 
     pub(crate) fn digest(&self) -> u64 {
-        let mix = DigestMixer::new(DigestKind::AccessEntry)
+        let mix = DigestMixer::new(DigestKind::WaitingListEntry)
             .mix_bytes(self.buyer.as_bytes())
             .mix_u32_pair(self.list, self.status as u32)
             .mix_u64(self.sort_key)

@@ -13,7 +13,7 @@ use super::paged_slab::{PagedSlab, SlabSnapshot};
 use super::waiters::{SortedWaiters, Waiter};
 use super::waiting_list::{DrawRecord, QueueRecord, WaitingList, WaitingListEntry, WaitingListKind};
 use super::{StorageSlot, hashing};
-use crate::types::LogTime;
+use crate::types::UnixMillis;
 use crate::types::waiting_lists::{EntryStatus, WaitingListId};
 
 /// A list's entries by status.
@@ -22,9 +22,9 @@ pub(crate) struct WaitingListIndex {
     list_slot: StorageSlot,
     pub(crate) waiting: SortedWaiters,
     /// Admitted entries as (deadline, key, slot). Keys are unique, so slots never decide the order.
-    pub(crate) admitted: BTreeSet<(LogTime, u64, StorageSlot)>,
+    pub(crate) admitted: BTreeSet<(UnixMillis, u64, StorageSlot)>,
     /// All other entries, in the same form.
-    pub(crate) other_entries: BTreeSet<(LogTime, u64, StorageSlot)>,
+    pub(crate) other_entries: BTreeSet<(UnixMillis, u64, StorageSlot)>,
     /// The list's contribution to the state hash as of the last [`WaitingLists::flush_digests`].
     flushed_digest: u64,
     schedule: ListSchedule,
@@ -58,10 +58,10 @@ impl WaitingListIndex {
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct ListSchedule {
     /// When the list's next step is due.
-    pub(crate) step_at: Option<LogTime>,
+    pub(crate) step_at: Option<UnixMillis>,
     /// When old entries can be deleted. Deletion can wait for the next batch, so this time does not wake an
     /// idle shard.
-    pub(crate) purge_at: Option<LogTime>,
+    pub(crate) purge_at: Option<UnixMillis>,
     /// Whether the list waits for a command from the leader, such as the seed of a shuffle.
     pub(crate) needs_leader_command: bool,
 }
@@ -120,9 +120,9 @@ pub(crate) struct WaitingLists {
     /// The lists of each product group, by the group's number within this shard.
     pub(crate) groups: BTreeMap<u32, GroupLists>,
     /// The lists, ordered by [`ListSchedule::step_at`].
-    by_step_time: BTreeSet<(LogTime, WaitingListId)>,
+    by_step_time: BTreeSet<(UnixMillis, WaitingListId)>,
     /// The lists, ordered by [`ListSchedule::purge_at`].
-    by_purge_time: BTreeSet<(LogTime, WaitingListId)>,
+    by_purge_time: BTreeSet<(UnixMillis, WaitingListId)>,
     /// The lists for which [`ListSchedule::needs_leader_command`] is set.
     pub(crate) lists_awaiting_leader: BTreeSet<WaitingListId>,
     /// The lists whose schedule may be outdated.
@@ -311,20 +311,20 @@ impl WaitingLists {
         }
     }
 
-    pub(crate) fn next_step_time(&self) -> Option<LogTime> {
+    pub(crate) fn next_step_time(&self) -> Option<UnixMillis> {
         self.by_step_time.first().map(|&(time, _)| time)
     }
 
-    pub(crate) fn next_purge_time(&self) -> Option<LogTime> {
+    pub(crate) fn next_purge_time(&self) -> Option<UnixMillis> {
         self.by_purge_time.first().map(|&(time, _)| time)
     }
 
     /// Iterates over the lists that have a step due, earliest first.
-    pub(crate) fn due_steps(&self, now: LogTime) -> impl DoubleEndedIterator<Item = WaitingListId> {
+    pub(crate) fn due_steps(&self, now: UnixMillis) -> impl DoubleEndedIterator<Item = WaitingListId> {
         self.by_step_time.range(..=(now, WaitingListId::MAX)).map(|&(_, id)| id)
     }
 
-    pub(crate) fn due_purges(&self, now: LogTime) -> impl Iterator<Item = WaitingListId> {
+    pub(crate) fn due_purges(&self, now: UnixMillis) -> impl Iterator<Item = WaitingListId> {
         self.by_purge_time.range(..=(now, WaitingListId::MAX)).map(|&(_, id)| id)
     }
 
@@ -362,7 +362,7 @@ fn digest_of_next_list_id(next_list_id: WaitingListId) -> u64 {
     if next_list_id == 0 {
         0
     } else {
-        DigestMixer::new(DigestKind::AccessListCount).mix_u64(next_list_id.into()).finish()
+        DigestMixer::new(DigestKind::WaitingListCount).mix_u64(next_list_id.into()).finish()
     }
 }
 

@@ -10,7 +10,7 @@ use bincode::{Decode, Encode};
 use super::id::OrderId;
 use super::money::Currency;
 use super::text::ProductId;
-use super::time::LogTime;
+use super::time::UnixMillis;
 use super::view::OrderStatus;
 pub use crate::state::archived_order::ArchivedOrder;
 
@@ -39,8 +39,8 @@ pub struct ArchiveFile {
     /// The positions of orders that returned to memory. Readers must skip them, and a rewrite empties them.
     pub restored_positions: BTreeSet<u16>,
     /// Bounds on the creation times of the orders.
-    pub newest_at: LogTime,
-    pub oldest_at: LogTime,
+    pub newest_at: UnixMillis,
+    pub oldest_at: UnixMillis,
     /// The totals of the orders that were not restored.
     pub totals: ArchiveTotals,
 }

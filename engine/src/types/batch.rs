@@ -1,4 +1,4 @@
-//! Batches: the commands of one Raft log entry, with a timestamp and a [rules version](MAX_RULES_VERSION).
+//! Batches: the commands of one Raft log entry, with a timestamp and a [state machine version](MAX_STATE_MACHINE_VERSION).
 
 use bincode::de::Decoder;
 use bincode::de::read::Reader;
@@ -7,24 +7,24 @@ use bincode::{Decode, Encode};
 
 use super::command::Command;
 use super::idempotency::IdempotencyFingerprint;
-use super::time::LogTime;
+use super::time::UnixMillis;
 
-/// The newest rules version that this build supports. A rules version is a version of the state machine: it
+/// The newest state machine version that this build supports. A state machine version is a version of the state machine: it
 /// fixes which commands exist and how they are applied. Each batch is applied under the version in
-/// [`Batch::rules_version`], so the behaviour of a released version must never change.
-pub const MAX_RULES_VERSION: u16 = 2;
+/// [`Batch::state_machine_version`], so the behaviour of a released version must never change.
+pub const MAX_STATE_MACHINE_VERSION: u16 = 2;
 
-/// The rules version of a new shard, until [`Command::ActivateRules`] raises it.
-pub const INITIAL_RULES_VERSION: u16 = 1;
+/// The state machine version of a new shard, until [`Command::UpgradeStateMachine`] raises it.
+pub const INITIAL_STATE_MACHINE_VERSION: u16 = 1;
 
 /// The content of one log entry. An empty batch only advances the clock.
 #[derive(Clone, Debug, PartialEq, Eq, Encode)]
 pub struct Batch {
     /// The log time: the replicated clock's value for this batch. The clock never moves back, so a value
     /// earlier than the previous batch's is ignored.
-    pub now: LogTime,
-    /// The rules version that was active on the leader when it proposed the batch.
-    pub rules_version: u16,
+    pub now: UnixMillis,
+    /// The state machine version that was active on the leader when it proposed the batch.
+    pub state_machine_version: u16,
     /// The proposals, in the order in which the leader received them.
     pub proposals: Vec<Proposal>,
 }
@@ -37,7 +37,7 @@ const PROPOSAL_BYTES_MIN: usize = 4;
 /// the remaining input instead.
 impl<C> Decode<C> for Batch {
     fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Batch, DecodeError> {
-        let (now, rules_version, count) = <(LogTime, u16, usize)>::decode(decoder)?;
+        let (now, state_machine_version, count) = <(UnixMillis, u16, usize)>::decode(decoder)?;
         decoder
             .reader()
             .peek_read(count.saturating_mul(PROPOSAL_BYTES_MIN))
@@ -46,16 +46,16 @@ impl<C> Decode<C> for Batch {
         for _ in 0..count {
             proposals.push(Proposal::decode(decoder)?);
         }
-        Ok(Batch { now, rules_version, proposals })
+        Ok(Batch { now, state_machine_version, proposals })
     }
 }
 
 impl Batch {
-    /// Returns the highest rules version that this batch activates, if any. A replica that does not support
+    /// Returns the highest state machine version that this batch activates, if any. A replica that does not support
     /// that version must not apply the batch: see [`Shard::apply`](crate::Shard::apply).
-    pub fn activated_rules_version(&self) -> Option<u16> {
+    pub fn activated_state_machine_version(&self) -> Option<u16> {
         let versions = self.proposals.iter().filter_map(|proposal| match &proposal.command {
-            Command::ActivateRules(activate) => Some(activate.version),
+            Command::UpgradeStateMachine(activate) => Some(activate.version),
             _ => None,
         });
         versions.max()
@@ -69,12 +69,12 @@ pub struct Proposal {
     /// The fingerprint of the request's idempotency key, if any.
     pub key_fingerprint: Option<IdempotencyFingerprint>,
     /// The client's deadline. The command is refused if it is applied later.
-    pub not_after: LogTime,
+    pub not_after: UnixMillis,
 }
 
 impl Proposal {
     /// Creates a proposal without a key or deadline, for internal commands.
     pub fn new(command: Command) -> Proposal {
-        Proposal { command, key_fingerprint: None, not_after: LogTime::NEVER }
+        Proposal { command, key_fingerprint: None, not_after: UnixMillis::NEVER }
     }
 }

@@ -1,7 +1,7 @@
 //! Commands that can be proposed to a shard. The caller supplies all new ids.
 //!
 //! A hold is an unpaid reservation. A payment is either external (the shop collects it) or made through the
-//! payment provider. A lane is one shard's share of a product's stock. The rules version is the version of
+//! payment provider. A lane is one shard's share of a product's stock. The state machine version is the version of
 //! the state machine: it fixes which commands exist and how they are applied.
 
 use bincode::{Decode, Encode};
@@ -16,21 +16,21 @@ use super::product::{ProductDetails, SaleTerms};
 use super::saga::{PaymentParams, PaymentTaskReport};
 use super::text::{
     AccountName, AdjustmentReason, BuyerId, ConsumerName, GroupId, IntentId, PaymentReference, ProductId,
-    ProviderEventId, ShopReference, rules_version_for_id,
+    ProviderEventId, ShopReference, state_machine_version_for_id,
 };
-use super::time::LogTime;
+use super::time::UnixMillis;
 use super::waiting_lists::WaitingListCommand;
 use crate::codec::Extension;
 
 /// A command proposed to a shard. Variant order is persisted: add new variants at the end.
 ///
-/// A new command, a newly allowed field value or an [`Extension`] field needs a new rules version
-/// ([`MAX_RULES_VERSION`](crate::MAX_RULES_VERSION)), declared in [`Command::required_rules_version`]. Otherwise an
+/// A new command, a newly allowed field value or an [`Extension`] field needs a new state machine version
+/// ([`MAX_STATE_MACHINE_VERSION`](crate::MAX_STATE_MACHINE_VERSION)), declared in [`Command::required_state_machine_version`]. Otherwise an
 /// older replica would fail to decode the command during a rolling upgrade.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Command {
     InitShard(InitShard),
-    ActivateRules(ActivateRules),
+    UpgradeStateMachine(UpgradeStateMachine),
     PutProduct(Box<PutProduct>),
     /// Refuses reservation requests until the product is resumed.
     PauseProduct(ProductId),
@@ -75,7 +75,7 @@ pub enum Command {
     /// Like `SyncOrder`, but sent in response to an event from the provider.
     PaymentChanged(Box<PaymentChanged>),
     /// Records that the provider's events for this account have been handled up to this time.
-    AdvanceProviderCursor(AccountName, LogTime),
+    AdvanceProviderCursor(AccountName, UnixMillis),
     /// Moves a consumer's cursor, usually back, so that the events after it are delivered again.
     ReplayEvents(ReplayEvents),
     ArchiveOrders(Box<ArchiveOrders>),
@@ -88,9 +88,9 @@ pub enum Command {
     EraseBuyer(BuyerId),
     /// A command for a queue (waiting room), a waitlist or a draw (lottery).
     WaitingList(Box<WaitingListCommand>),
-    /// Replaces the shard's [`NodeRegister`], an opaque compare-and-set value. The new version must be the
+    /// Replaces the shard's [`CasRegister`], an opaque compare-and-set value. The new version must be the
     /// current version plus 1.
-    SetNodeRegister(Box<NodeRegister>),
+    SetCasRegister(Box<CasRegister>),
     /// Records the other lanes' stock counts in lane 0, so that lane 0's events and results show the stock of
     /// the whole product.
     ReportLanes(ProductId, Vec<LaneUsage>),
@@ -134,16 +134,16 @@ impl std::fmt::Debug for InitShard {
     }
 }
 
-/// Raises the rules version for later batches. Propose it only when every replica supports the version.
+/// Raises the state machine version for later batches. Propose it only when every replica supports the version.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct ActivateRules {
+pub struct UpgradeStateMachine {
     /// The new version, which must not be lower than the current one.
     pub version: u16,
 }
 
 /// A compare-and-set value that the shard stores for the node. The engine does not interpret it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct NodeRegister {
+pub struct CasRegister {
     /// The number of writes so far.
     pub version: u64,
     /// At most [`NODE_REGISTER_BYTES_MAX`](super::limits::NODE_REGISTER_BYTES_MAX) bytes.
@@ -197,9 +197,9 @@ pub struct ChangeGroup {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct GroupChange {
     pub paused: Option<bool>,
-    pub opens_at: Option<LogTime>,
+    pub opens_at: Option<UnixMillis>,
     /// When the sale closes. `Some(None)` means never.
-    pub closes_at: Option<Option<LogTime>>,
+    pub closes_at: Option<Option<UnixMillis>>,
 }
 
 /// Sets or adjusts the stock, subject to preconditions.
@@ -257,11 +257,12 @@ pub struct Reserve {
 }
 
 impl Reserve {
-    pub(super) fn required_rules_version(&self) -> u16 {
+    pub(super) fn required_state_machine_version(&self) -> u16 {
         if !self.metadata.is_empty() {
             return 2;
         }
-        rules_version_for_id(Some(&self.buyer)).max(rules_version_for_id(self.reference.as_deref()))
+        state_machine_version_for_id(Some(&self.buyer))
+            .max(state_machine_version_for_id(self.reference.as_deref()))
     }
 }
 

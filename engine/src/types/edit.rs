@@ -10,7 +10,7 @@ use super::limits::CHARGE_AMOUNT_MAX;
 use super::metadata::{InvalidMetadata, Metadata};
 use super::money::AmountLimits;
 use super::text::BuyerId;
-use super::time::LogTime;
+use super::time::UnixMillis;
 
 /// Changes a held reservation atomically. A field that is `None` keeps its value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -25,7 +25,7 @@ pub struct EditReservation {
     pub is_contact_details: bool,
     pub quantity: Option<u32>,
     pub metadata: Option<MetadataPatch>,
-    pub expires_at: Option<LogTime>,
+    pub expires_at: Option<UnixMillis>,
     /// The new charges. `Some(None)` unsets them, which differs from setting an empty list.
     pub charges: Option<Option<Vec<ChargeLine>>>,
     /// The totals that the payment provider accepts in the reservation's currency. They apply only if the

@@ -4,7 +4,7 @@ use bincode::{Decode, Encode};
 
 use super::id::{EventId, ShardId};
 use super::text::BuyerId;
-use super::time::LogTime;
+use super::time::UnixMillis;
 use super::view::{Adjustment, DisputeView, OrderView, ProductView, RefundView, ReservationView, ReturnView};
 use super::waiting_lists::WaitingListEvent;
 
@@ -14,7 +14,7 @@ pub struct Event {
     /// The position among the shard's events, starting at 1 and without gaps.
     pub sequence: u64,
     /// The time of the change, by the replicated clock.
-    pub occurred_at: LogTime,
+    pub occurred_at: UnixMillis,
     pub payload: EventPayload,
 }
 

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use bincode::{Decode, Encode};
 
 use super::event::Event;
-use super::time::LogTime;
+use super::time::UnixMillis;
 use crate::codec;
 
 /// The size at which a block is full. Its last event may exceed it.
@@ -19,7 +19,7 @@ pub struct EventBlock {
     pub first_sequence: u64,
     pub event_count: u32,
     /// No event in the block is later than this.
-    pub newest_at: LogTime,
+    pub newest_at: UnixMillis,
     /// For each event, its length as a little-endian `u32`, then its [`codec::encode`] output.
     pub bytes: Vec<u8>,
 }
@@ -35,7 +35,7 @@ impl EventBlock {
             blocks.push(EventBlock {
                 first_sequence: event.sequence,
                 event_count: 0,
-                newest_at: LogTime(0),
+                newest_at: UnixMillis(0),
                 bytes,
             });
         }

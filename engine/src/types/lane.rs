@@ -17,7 +17,7 @@ use bincode::{Decode, Encode};
 
 use super::product::{ProductDetails, SaleTerms, Stock};
 use super::text::ProductId;
-use super::time::LogTime;
+use super::time::UnixMillis;
 
 /// The part of a product that the other lanes copy from lane 0.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -31,7 +31,7 @@ pub struct LaneTerms {
     pub revision: u64,
     pub paused: bool,
     pub archived: bool,
-    pub created_at: LogTime,
+    pub created_at: UnixMillis,
 }
 
 /// Creates a lane without stock, or updates it. Has no effect if the lane already has this or a newer version

@@ -1,6 +1,6 @@
 //! Limits on command inputs and shard state. Out-of-range values are refused before they are used.
 
-use super::time::LogDuration;
+use super::time::DurationMillis;
 
 /// Maximum stock of one product.
 pub const STOCK_MAX: u64 = 1_000_000_000;
@@ -10,12 +10,12 @@ pub const QUANTITY_MAX: u32 = 1_000_000;
 /// JSON.
 pub const UNIT_PRICE_MAX: u64 = 5_000_000_000;
 /// Minimum duration of a hold, a waitlist offer or an admission from a queue.
-pub const HOLD_DURATION_MIN: LogDuration = LogDuration::from_secs(1);
+pub const HOLD_DURATION_MIN: DurationMillis = DurationMillis::from_secs(1);
 /// Maximum hold duration, unless the shop collects the payment itself.
-pub const HOLD_DURATION_MAX: LogDuration = LogDuration::from_secs(86_400);
+pub const HOLD_DURATION_MAX: DurationMillis = DurationMillis::from_secs(86_400);
 
 /// Maximum hold duration if the shop collects the payment itself. A bank transfer can take this long.
-pub const EXTERNAL_HOLD_DURATION_MAX: LogDuration = LogDuration::from_secs(14 * 86_400);
+pub const EXTERNAL_HOLD_DURATION_MAX: DurationMillis = DurationMillis::from_secs(14 * 86_400);
 
 /// Maximum number of charges, such as shipping or tax, on one reservation.
 pub const CHARGES_MAX: usize = 20;
@@ -23,12 +23,12 @@ pub const CHARGES_MAX: usize = 20;
 /// Maximum magnitude of one such charge, in minor units. Totals stay exact as JSON numbers (2^53).
 pub const CHARGE_AMOUNT_MAX: i64 = 10_000_000_000_000;
 /// Time after a hold expires during which a payment that the shop is collecting can still be confirmed.
-pub const EXTERNAL_PAYMENT_GRACE: LogDuration = LogDuration::from_secs(15 * 60);
+pub const EXTERNAL_PAYMENT_GRACE: DurationMillis = DurationMillis::from_secs(15 * 60);
 /// Time after a hold expires during which a provider payment can still complete. Then the units are released
 /// unconditionally.
-pub const PROVIDER_PAYMENT_GRACE: LogDuration = EXTERNAL_PAYMENT_GRACE;
+pub const PROVIDER_PAYMENT_GRACE: DurationMillis = EXTERNAL_PAYMENT_GRACE;
 /// Default time allowed for a provider payment, measured from its first request.
-pub const PAYMENT_WINDOW: LogDuration = LogDuration::from_secs(120);
+pub const PAYMENT_WINDOW: DurationMillis = DurationMillis::from_secs(120);
 /// Maximum payment attempts per reservation, not counting the failures that the buyer did not cause, such as
 /// a failed request to the provider.
 pub const PAYMENT_ATTEMPTS_MAX: u8 = 3;
@@ -38,7 +38,7 @@ pub const PAYMENT_ATTEMPTS_HARD_MAX: u8 = 10;
 
 /// Time after a payment's deadline in which the leader can check once more whether the payment was
 /// authorized.
-pub const FINAL_PAYMENT_CHECK_GRACE: LogDuration = LogDuration::from_secs(30);
+pub const FINAL_PAYMENT_CHECK_GRACE: DurationMillis = DurationMillis::from_secs(30);
 
 /// Maximum disputes stored per order. A payment rarely has more than one.
 pub const DISPUTES_MAX: usize = 10;
@@ -50,9 +50,9 @@ pub const PROVIDER_CURSORS_MAX: usize = 10_000;
 pub const RECENT_PROVIDER_EVENTS_MAX: usize = 16;
 /// Period during which a succeeded refund is still polled, because a bank may return it weeks later. This
 /// includes the automatic refund of a payment that should have been cancelled.
-pub const REFUND_RECHECK_PERIOD: LogDuration = LogDuration::from_secs(30 * 24 * 3600);
+pub const REFUND_RECHECK_PERIOD: DurationMillis = DurationMillis::from_secs(30 * 24 * 3600);
 /// Retention period of idempotency records and of paid, expired or cancelled reservations.
-pub const RECORD_RETENTION: LogDuration = LogDuration::from_secs(24 * 3600);
+pub const RECORD_RETENTION: DurationMillis = DurationMillis::from_secs(24 * 3600);
 /// Maximum idempotency records per buyer. Records are never evicted early, so requests with further keys get
 /// `rate_limited`.
 pub const IDEMPOTENCY_KEYS_PER_BUYER: u32 = 1_000;
@@ -72,7 +72,7 @@ pub const METADATA_VALUE_CHARS_MAX: usize = 500;
 pub const METADATA_BYTES_MAX: usize = 32 << 10;
 /// Maximum consumers of a shard's event outbox.
 pub const CONSUMERS_MAX: usize = 16;
-/// Maximum size of the events that a shard keeps in its state under rules version 1 (the first version of the
+/// Maximum size of the events that a shard keeps in its state under state machine version 1 (the first version of the
 /// state machine).
 pub const OUTBOX_BYTES_MAX: usize = 32 << 20;
 /// Maximum lanes per product. A lane is one shard's share of a product's stock.
@@ -115,7 +115,7 @@ pub const WAITING_LIST_STEPS_PER_MS: usize = 100;
 pub const WAITING_LIST_STEPS_MIN: usize = 128;
 /// Retention period of a finished draw's entries. It also applies to entries that are still waiting when a
 /// sale has ended or a queue's group has sold out.
-pub const WAITING_LIST_RETENTION: LogDuration = LogDuration::from_secs(30 * 24 * 3600);
+pub const WAITING_LIST_RETENTION: DurationMillis = DurationMillis::from_secs(30 * 24 * 3600);
 /// Period during which a draw cannot be cancelled. It starts when the randomness beacon is due to publish the
 /// value that decides the draw.
-pub const DRAW_CANCEL_DELAY: LogDuration = LogDuration::from_secs(24 * 3600);
+pub const DRAW_CANCEL_DELAY: DurationMillis = DurationMillis::from_secs(24 * 3600);

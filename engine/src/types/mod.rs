@@ -25,7 +25,7 @@ pub mod time;
 pub mod view;
 pub mod waiting_lists;
 
-pub use batch::{Batch, INITIAL_RULES_VERSION, MAX_RULES_VERSION, Proposal};
+pub use batch::{Batch, INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION, Proposal};
 pub use command::Command;
 pub use edit::{ChargeKind, ChargeLine, EditReservation, MetadataPatch};
 pub use event::{Event, EventPayload};
@@ -45,4 +45,4 @@ pub use text::{
     PaymentReference, ProductId, ProductName, ProviderEventId, ProviderRefundId, ReturnUrl, ShopReference,
     Sku,
 };
-pub use time::{LogDuration, LogTime};
+pub use time::{DurationMillis, UnixMillis};

@@ -5,7 +5,7 @@ use bincode::{Decode, Encode};
 use super::id::{RefundId, ReservationId};
 use super::query::ShardResponse;
 use super::refusal::Refusal;
-use super::time::LogTime;
+use super::time::UnixMillis;
 use super::view::{Adjustment, GroupSummary, OrderView, ProductView, ReservationView, ReturnView};
 use super::waiting_lists::{EntryView, WaitingListsView};
 
@@ -41,7 +41,7 @@ pub enum CommandSuccess {
     CheckedOut {
         reservation: ReservationId,
         /// The deadline for confirming the payment.
-        pay_by: LogTime,
+        pay_by: UnixMillis,
     },
     /// The reservation was paid and became an order.
     Confirmed(ReservationId),

@@ -1,4 +1,4 @@
-//! Per-command policy: the required [rules version](crate::MAX_RULES_VERSION), the leader's checks before
+//! Per-command policy: the required [state machine version](crate::MAX_STATE_MACHINE_VERSION), the leader's checks before
 //! proposing, retries and idempotency fingerprints.
 //!
 //! The `match` expressions have no wildcard arms, so the compiler lists each decision that a new command
@@ -11,7 +11,7 @@ use super::command::{
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
 use super::limits::{HOLD_DURATION_MAX, LANES_MAX};
 use super::product::SaleTerms;
-use super::text::{AccountName, rules_version_for_id};
+use super::text::{AccountName, state_machine_version_for_id};
 use super::waiting_lists::{DrawTicket, JoinRequest, WaitingListCommand};
 
 /// How a command is treated by the shard's leader and by the router that forwards and retries requests.
@@ -58,25 +58,25 @@ impl<'a> PaymentStart<'a> {
 }
 
 impl Command {
-    /// Returns the rules version that this command requires. It must not be proposed or sent to another node
+    /// Returns the state machine version that this command requires. It must not be proposed or sent to another node
     /// until that version is active.
-    pub fn required_rules_version(&self) -> u16 {
+    pub fn required_state_machine_version(&self) -> u16 {
         match self {
-            Command::Reserve(reserve) => reserve.required_rules_version(),
-            Command::Purchase(purchase) => {
-                purchase.reserve.required_rules_version().max(purchase.params.required_rules_version())
-            }
+            Command::Reserve(reserve) => reserve.required_state_machine_version(),
+            Command::Purchase(purchase) => purchase
+                .reserve
+                .required_state_machine_version()
+                .max(purchase.params.required_state_machine_version()),
             Command::Cancel(Cancel { buyer, .. })
             | Command::Checkout(Checkout { buyer, .. })
             | Command::Confirm(Confirm { buyer, .. })
             | Command::AbandonCheckout(AbandonCheckout { buyer, .. }) => {
-                rules_version_for_id(buyer.as_deref())
+                state_machine_version_for_id(buyer.as_deref())
             }
-            Command::Pay(pay) => {
-                rules_version_for_id(pay.buyer.as_deref()).max(pay.params.required_rules_version())
-            }
-            Command::ReportTask(report) => report.result.required_rules_version(),
-            Command::PutProduct(put) => rules_version_for_terms(&put.terms),
+            Command::Pay(pay) => state_machine_version_for_id(pay.buyer.as_deref())
+                .max(pay.params.required_state_machine_version()),
+            Command::ReportTask(report) => report.result.required_state_machine_version(),
+            Command::PutProduct(put) => state_machine_version_for_terms(&put.terms),
             Command::SaveProduct(_)
             | Command::SyncLane(_)
             | Command::ReportLanes(..)
@@ -96,7 +96,7 @@ impl Command {
             | Command::ArchiveOrders(_)
             | Command::RestoreOrder(_)
             | Command::RewriteArchiveFile(_)
-            | Command::SetNodeRegister(_)
+            | Command::SetCasRegister(_)
             | Command::EraseBuyer(_)
             | Command::WaitingList(_) => 2,
             Command::AcknowledgeEvents(acknowledge) => {
@@ -107,7 +107,7 @@ impl Command {
                 }
             }
             Command::InitShard(_)
-            | Command::ActivateRules(_)
+            | Command::UpgradeStateMachine(_)
             | Command::PauseProduct(_)
             | Command::ResumeProduct(_)
             | Command::ArchiveProduct(_)
@@ -167,10 +167,10 @@ impl Command {
             | Command::ArchiveOrders(_)
             | Command::RestoreOrder(_)
             | Command::RewriteArchiveFile(_)
-            | Command::SetNodeRegister(_)
+            | Command::SetCasRegister(_)
             | Command::EraseBuyer(_) => CommandPolicy { is_idempotent: true, ..base },
             Command::InitShard(_)
-            | Command::ActivateRules(_)
+            | Command::UpgradeStateMachine(_)
             | Command::PutProduct(_)
             | Command::PauseProduct(_)
             | Command::ResumeProduct(_)
@@ -226,7 +226,7 @@ impl Command {
                 purchase.reserve.order = OrderId::default();
             }
             Command::InitShard(_)
-            | Command::ActivateRules(_)
+            | Command::UpgradeStateMachine(_)
             | Command::PutProduct(_)
             | Command::PauseProduct(_)
             | Command::ResumeProduct(_)
@@ -255,7 +255,7 @@ impl Command {
             | Command::ArchiveOrders(_)
             | Command::RestoreOrder(_)
             | Command::RewriteArchiveFile(_)
-            | Command::SetNodeRegister(_)
+            | Command::SetCasRegister(_)
             | Command::EraseBuyer(_) => {}
         }
         command
@@ -282,10 +282,10 @@ impl WaitingListCommand {
     }
 }
 
-/// Returns the rules version that a product's terms need. Version 1 has no lanes (stock split over several
+/// Returns the state machine version that a product's terms need. Version 1 has no lanes (stock split over several
 /// shards) and limits holds to a day. For a value that no version allows, this returns 1, because every
 /// version refuses that value as invalid.
-fn rules_version_for_terms(terms: &SaleTerms) -> u16 {
+fn state_machine_version_for_terms(terms: &SaleTerms) -> u16 {
     let is_long_hold = terms.hold_duration > HOLD_DURATION_MAX
         && terms.hold_duration <= terms.payment_mode.hold_duration_max();
     if is_long_hold || (2..=LANES_MAX).contains(&terms.lane_count) { 2 } else { 1 }

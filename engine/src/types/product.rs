@@ -6,7 +6,7 @@ use super::limits::{EXTERNAL_HOLD_DURATION_MAX, HOLD_DURATION_MAX};
 use super::metadata::Metadata;
 use super::money::Money;
 use super::text::{GroupId, ImageUrl, LongText, ProductId, ProductName, Sku};
-use super::time::{LogDuration, LogTime};
+use super::time::{DurationMillis, UnixMillis};
 
 /// The way a hold becomes an order. Variant order is persisted: add new variants at the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -21,7 +21,7 @@ pub enum PaymentMode {
 
 impl PaymentMode {
     /// Returns the longest hold that a product with this payment mode can have.
-    pub fn hold_duration_max(self) -> LogDuration {
+    pub fn hold_duration_max(self) -> DurationMillis {
         if self == PaymentMode::External { EXTERNAL_HOLD_DURATION_MAX } else { HOLD_DURATION_MAX }
     }
 }
@@ -39,10 +39,10 @@ pub struct SaleTerms {
     /// An optional per-buyer limit across all products of the group.
     pub max_per_buyer_in_group: Option<u32>,
     /// How long an unpaid reservation keeps its units.
-    pub hold_duration: LogDuration,
-    pub opens_at: LogTime,
+    pub hold_duration: DurationMillis,
+    pub opens_at: UnixMillis,
     /// The end of the sale. Existing holds stay valid.
-    pub closes_at: Option<LogTime>,
+    pub closes_at: Option<UnixMillis>,
     pub payment_mode: PaymentMode,
     /// The number of shards that the stock is split across. Each shard's share is called a lane.
     pub lane_count: u16,
@@ -68,7 +68,7 @@ pub struct ProductDetails {
     pub has_waitlist: bool,
     /// How long units are held for a buyer who gets an offer from the waitlist. `None` means the product's
     /// normal hold duration.
-    pub offer_duration: Option<LogDuration>,
+    pub offer_duration: Option<DurationMillis>,
 }
 
 /// Selects products for a list. A field that is `None` matches every product.

@@ -2,10 +2,10 @@
 
 use bincode::{Decode, Encode};
 
-use super::command::NodeRegister;
+use super::command::CasRegister;
 use super::id::{OrderId, RefundId, ReservationId};
 use super::lane::{LaneTerms, LaneView};
-use super::text::{BuyerId, GroupId, ProductId, rules_version_for_id};
+use super::text::{BuyerId, GroupId, ProductId, state_machine_version_for_id};
 use super::view::{
     Adjustment, GroupSummary, OrderView, ProductView, RefundView, ReservationView, ReturnView,
 };
@@ -38,7 +38,7 @@ pub enum Query {
     /// A buyer's entry in a queue, waitlist or draw.
     Entry(WaitingListName, BuyerId),
     /// The shard's register: the compare-and-set value that it stores for the node.
-    NodeRegister,
+    CasRegister,
     /// This shard's lane of a product: its share of a stock that is split across shards.
     Lane(ProductId),
     /// The terms of this shard's lane of a product.
@@ -46,17 +46,19 @@ pub enum Query {
 }
 
 impl Query {
-    /// Returns the [rules version](crate::MAX_RULES_VERSION) (state machine version) that a leader needs to
+    /// Returns the [state machine version](crate::MAX_STATE_MACHINE_VERSION) (state machine version) that a leader needs to
     /// decode this query.
-    pub fn required_rules_version(&self) -> u16 {
+    pub fn required_state_machine_version(&self) -> u16 {
         match self {
             Query::Product(_) | Query::Refund(_) => 1,
-            Query::Reservation(_, buyer) | Query::Order(_, buyer) => rules_version_for_id(buyer.as_deref()),
+            Query::Reservation(_, buyer) | Query::Order(_, buyer) => {
+                state_machine_version_for_id(buyer.as_deref())
+            }
             Query::Refunds { .. }
             | Query::EventSequence
             | Query::ArchiveGeneration
             | Query::CanErase(_)
-            | Query::NodeRegister
+            | Query::CasRegister
             | Query::WaitingLists(_)
             | Query::Lane(_)
             | Query::LaneTerms(_)
@@ -84,7 +86,7 @@ pub enum ShardResponse {
     ArchiveGeneration(u64),
     WaitingLists(Box<WaitingListsView>),
     Entry(Box<EntryView>),
-    NodeRegister(Box<NodeRegister>),
+    CasRegister(Box<CasRegister>),
     Lane(Box<LaneView>),
     LaneTerms(Box<LaneTerms>),
 }

@@ -7,7 +7,7 @@ use bincode::{Decode, Encode};
 use super::id::ReservationId;
 use super::money::AmountLimits;
 use super::product::{PaymentMode, ProductStatus};
-use super::time::LogTime;
+use super::time::UnixMillis;
 use super::view::{OrderStatus, ReservationStatus};
 use super::waiting_lists::{SaleModeKind, WaitingListConflict, WaitingListField};
 
@@ -16,7 +16,7 @@ use super::waiting_lists::{SaleModeKind, WaitingListConflict, WaitingListField};
 /// metadata and added units are checked last, in that order, once the hold is known to be editable.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Refusal {
-    /// The shard is not initialized, or its [rules version](crate::MAX_RULES_VERSION) is too old for the
+    /// The shard is not initialized, or its [state machine version](crate::MAX_STATE_MACHINE_VERSION) is too old for the
     /// command.
     NotReady,
     /// The command's deadline passed before it was applied.
@@ -35,7 +35,7 @@ pub enum Refusal {
         revision: u64,
     },
     /// Before `opens_at`.
-    SaleNotStarted { opens_at: LogTime },
+    SaleNotStarted { opens_at: UnixMillis },
     /// Paused by an operator, or [frozen](ProductStatus::Frozen).
     SalePaused,
     /// After `closes_at`, or archived.
@@ -173,8 +173,8 @@ pub enum InvalidField {
     Currency,
     /// The restock flag: allowed only if the refund covers the whole remaining amount.
     Restock,
-    /// The [rules version](crate::MAX_RULES_VERSION): supported, and not lower than the current one.
-    Rules,
+    /// The [state machine version](crate::MAX_STATE_MACHINE_VERSION): supported, and not lower than the current one.
+    StateMachineVersion,
     /// The shard already has the maximum number of products.
     Products,
     /// The payment method: required to purchase a product that is paid through the provider.
@@ -190,7 +190,7 @@ pub enum InvalidField {
     /// A hold's total after a change: negative, or outside the provider's `limits`.
     TotalAmount { total: i64, limits: Option<AmountLimits> },
     /// A hold's new deadline: in the future, and not after `latest`.
-    ExpiresAt { latest: LogTime },
+    ExpiresAt { latest: UnixMillis },
     /// A hold's metadata after a change: within the limits on keys and size.
     Metadata,
     /// The units to return: at least 1, and at most the number that the buyer still has.
@@ -204,6 +204,6 @@ pub enum InvalidField {
     Erasures,
     /// A field of a queue, waitlist or draw.
     WaitingList(WaitingListField),
-    /// The value for the shard's [`NodeRegister`](super::command::NodeRegister) is too large.
-    NodeRegister,
+    /// The value for the shard's [`CasRegister`](super::command::CasRegister) is too large.
+    CasRegister,
 }

@@ -12,7 +12,7 @@ use super::text::{
     AccountName, BuyerId, CustomerId, DeclineCode, EmailAddress, IntentId, NextAction, PaymentMethod,
     ProductId, ProviderRefundId, ReturnUrl, ShopReference,
 };
-use super::time::{LogDuration, LogTime};
+use super::time::{DurationMillis, UnixMillis};
 use super::view::{Dispute, RefundStatus};
 use crate::codec::Extension;
 
@@ -29,7 +29,7 @@ pub struct PaymentParams {
 }
 
 impl PaymentParams {
-    pub(super) fn required_rules_version(&self) -> u16 {
+    pub(super) fn required_state_machine_version(&self) -> u16 {
         if *self.options == PaymentOptions::default() { 1 } else { 2 }
     }
 }
@@ -69,15 +69,15 @@ pub struct PaymentTask {
     pub price: Money,
     /// The earliest time at which the provider may have seen this step's idempotency key. The provider
     /// expires keys, so a key is not reused more than 23 hours after this time.
-    pub step_started_at: LogTime,
-    /// The deadline. The task with the earliest deadline runs first, and [`LogTime::NEVER`] means retry
+    pub step_started_at: UnixMillis,
+    /// The deadline. The task with the earliest deadline runs first, and [`UnixMillis::NEVER`] means retry
     /// indefinitely.
-    pub deadline: LogTime,
+    pub deadline: UnixMillis,
     /// The number of the latest webhook event, if the provider has not been polled since that event. Events
     /// are numbered per payment attempt or refund. If set, poll immediately and return the number in
     /// [`PaymentTaskReport::last_seen_event`].
     pub pending_event: Option<u64>,
-    /// Present until the intent is confirmed, for payments that started under rules (state machine) version 2
+    /// Present until the intent is confirmed, for payments that started under state machine version 2
     /// or later. Older payments must keep sending the request bodies of version 1, because the provider binds
     /// each idempotency key to its request body.
     pub intent_options: Option<Box<IntentOptions>>,
@@ -176,7 +176,7 @@ pub enum ProviderResult {
     /// The amount is authorized on the card.
     Authorized {
         /// The deadline for the capture.
-        capture_before: Option<LogTime>,
+        capture_before: Option<UnixMillis>,
     },
     /// The card was declined. The intent now waits for another card and must be cancelled.
     Declined(DeclineCode),
@@ -201,7 +201,7 @@ pub enum ProviderResult {
     /// A refund was polled and has not changed.
     RefundUnchanged(RefundId),
     /// Like `Started`, with the time that the buyer has to authorize the payment.
-    StartedWithWindow(LogDuration),
+    StartedWithWindow(DurationMillis),
     /// Like `Rejected`, but the cause is this server's request or the shop's account, not the buyer's input.
     RequestFailed(DeclineCode),
     /// The intent was read after the authorization deadline and is still not authorized.
@@ -215,9 +215,9 @@ pub enum ProviderResult {
 }
 
 impl ProviderResult {
-    /// Returns the closest result that a shard with rules version 1 can apply, for use during an upgrade.
+    /// Returns the closest result that a shard with state machine version 1 can apply, for use during an upgrade.
     #[must_use]
-    pub fn downgrade_to_initial_rules(self) -> ProviderResult {
+    pub fn downgrade_to_initial_state_machine(self) -> ProviderResult {
         match self {
             ProviderResult::StartedWithWindow(_) => ProviderResult::Started,
             ProviderResult::RequestFailed(code) => ProviderResult::Rejected(code),
@@ -228,7 +228,7 @@ impl ProviderResult {
         }
     }
 
-    pub(super) fn required_rules_version(&self) -> u16 {
+    pub(super) fn required_state_machine_version(&self) -> u16 {
         use ProviderResult::{
             PartiallyCaptured, RefundReduced, RequestFailed, StartedWithWindow, Synced, TimedOut,
         };

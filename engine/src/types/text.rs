@@ -361,9 +361,9 @@ impl From<&GroupId> for ProductId {
     }
 }
 
-/// Returns the [rules version](crate::MAX_RULES_VERSION) needed to decode a [`BuyerId`] or a [`ShopReference`].
+/// Returns the [state machine version](crate::MAX_STATE_MACHINE_VERSION) needed to decode a [`BuyerId`] or a [`ShopReference`].
 /// Version 1 limits both to 64 characters.
-pub(super) fn rules_version_for_id(id: Option<&str>) -> u16 {
+pub(super) fn state_machine_version_for_id(id: Option<&str>) -> u16 {
     if id.is_some_and(|id| id.len() > 64 && id.chars().count() > 64) { 2 } else { 1 }
 }
 

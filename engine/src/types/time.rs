@@ -8,39 +8,39 @@ use super::decode;
 
 /// An instant of log time, in milliseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode)]
-pub struct LogTime(pub u64);
+pub struct UnixMillis(pub u64);
 
-impl<C> Decode<C> for LogTime {
+impl<C> Decode<C> for UnixMillis {
     #[inline]
-    fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<LogTime, DecodeError> {
-        decode::u64(decoder).map(LogTime)
+    fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<UnixMillis, DecodeError> {
+        decode::u64(decoder).map(UnixMillis)
     }
 }
 
-bincode::impl_borrow_decode!(LogTime);
+bincode::impl_borrow_decode!(UnixMillis);
 
-impl LogTime {
+impl UnixMillis {
     /// An instant that is never reached.
-    pub const NEVER: LogTime = LogTime(u64::MAX);
+    pub const NEVER: UnixMillis = UnixMillis(u64::MAX);
 
-    /// Adds `duration`, saturating at [`LogTime::NEVER`].
-    pub fn after(self, duration: LogDuration) -> LogTime {
-        LogTime(self.0.saturating_add(duration.0))
+    /// Adds `duration`, saturating at [`UnixMillis::NEVER`].
+    pub fn after(self, duration: DurationMillis) -> UnixMillis {
+        UnixMillis(self.0.saturating_add(duration.0))
     }
 
     /// Returns the time elapsed since `earlier`, or zero if `earlier` is later.
-    pub fn since(self, earlier: LogTime) -> LogDuration {
-        LogDuration(self.0.saturating_sub(earlier.0))
+    pub fn since(self, earlier: UnixMillis) -> DurationMillis {
+        DurationMillis(self.0.saturating_sub(earlier.0))
     }
 }
 
 /// A duration of log time, in milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
-pub struct LogDuration(pub u64);
+pub struct DurationMillis(pub u64);
 
-impl LogDuration {
+impl DurationMillis {
     /// Creates a duration from whole seconds.
-    pub const fn from_secs(seconds: u64) -> LogDuration {
-        LogDuration(seconds * 1_000)
+    pub const fn from_secs(seconds: u64) -> DurationMillis {
+        DurationMillis(seconds * 1_000)
     }
 }

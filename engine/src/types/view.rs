@@ -12,7 +12,7 @@ use super::text::{
     AdjustmentReason, BuyerId, DeclineCode, DisputeCode, DisputeId, NextAction, PaymentReference, ProductId,
     ShopReference, Sku,
 };
-use super::time::LogTime;
+use super::time::UnixMillis;
 use crate::codec::Extension;
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -28,7 +28,7 @@ pub struct ProductView {
     pub lane: Extension<Option<LaneInfo>>,
     pub status: ProductStatus,
     pub stock: Stock,
-    pub created_at: LogTime,
+    pub created_at: UnixMillis,
 }
 
 impl ProductView {
@@ -88,13 +88,13 @@ pub struct ReservationView {
     /// The shop's own id for the reservation.
     pub reference: Option<ShopReference>,
     pub status: ReservationStatus,
-    pub created_at: LogTime,
+    pub created_at: UnixMillis,
     /// The time at which the reservation expires if it is unpaid.
-    pub expires_at: LogTime,
+    pub expires_at: UnixMillis,
     /// The resulting order.
     pub order: Option<OrderId>,
     /// The deadline for confirming or authorizing the payment in progress.
-    pub pay_by: Option<LogTime>,
+    pub pay_by: Option<UnixMillis>,
     /// The latest provider payment attempt. Boxed because most reservations have none.
     pub payment: Option<Box<PaymentView>>,
 }
@@ -108,7 +108,7 @@ pub struct PaymentView {
     /// The total that this attempt charges. `None` means the reservation's current total.
     pub amount: Extension<Option<u64>>,
     /// The authorization deadline.
-    pub pay_by: LogTime,
+    pub pay_by: UnixMillis,
     /// The action that the buyer must complete.
     pub next_action: Option<NextAction>,
     pub error: Option<PaymentError>,
@@ -199,7 +199,7 @@ pub struct OrderView {
     pub dispute: Extension<Option<Box<Dispute>>>,
     /// The refunded amount, in minor units.
     pub refunded_amount: u64,
-    pub created_at: LogTime,
+    pub created_at: UnixMillis,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -214,7 +214,7 @@ pub struct RefundView {
     pub restock: bool,
     pub status: RefundStatus,
     pub error: Option<DeclineCode>,
-    pub created_at: LogTime,
+    pub created_at: UnixMillis,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -236,8 +236,8 @@ pub struct Dispute {
     /// The disputed amount, in minor units.
     pub amount: u64,
     /// The deadline for submitting evidence to the provider.
-    pub evidence_due_by: Option<LogTime>,
-    pub created_at: LogTime,
+    pub evidence_due_by: Option<UnixMillis>,
+    pub created_at: UnixMillis,
 }
 
 impl Dispute {
@@ -263,7 +263,7 @@ pub struct DisputeView {
 pub struct ReturnView {
     pub id: ReturnId,
     pub quantity: u32,
-    pub created_at: LogTime,
+    pub created_at: UnixMillis,
     pub order: OrderView,
 }
 
@@ -307,5 +307,5 @@ pub struct Adjustment {
     pub reason: AdjustmentReason,
     /// The stock after the adjustment.
     pub stock: Stock,
-    pub created_at: LogTime,
+    pub created_at: UnixMillis,
 }

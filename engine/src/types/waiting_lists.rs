@@ -12,7 +12,7 @@ use bincode::{Decode, Encode};
 
 use super::id::ReservationId;
 use super::text::{BuyerId, GroupId, OperatorMessage, ProductId};
-use super::time::{LogDuration, LogTime};
+use super::time::{DurationMillis, UnixMillis};
 
 /// Identifies a list within its shard. Ids are never reused.
 pub type WaitingListId = u32;
@@ -44,9 +44,9 @@ pub struct QueueSettings {
     /// The rate limit on admissions.
     pub admit_per_minute: Option<u32>,
     /// The time that an admitted buyer has to reserve.
-    pub admission_duration: LogDuration,
+    pub admission_duration: DurationMillis,
     /// Buyers who join before this time are shuffled.
-    pub opens_at: Option<LogTime>,
+    pub opens_at: Option<UnixMillis>,
     /// The maximum number of waiting buyers.
     pub max_waiting: u32,
     pub paused: bool,
@@ -58,7 +58,7 @@ pub struct QueueSettings {
 pub struct QueuePatch {
     pub max_active: Option<u32>,
     pub admit_per_minute: Option<Option<u32>>,
-    pub admission_duration: Option<LogDuration>,
+    pub admission_duration: Option<DurationMillis>,
     pub max_waiting: Option<u32>,
     pub paused: Option<bool>,
     pub message: Option<Option<OperatorMessage>>,
@@ -67,11 +67,11 @@ pub struct QueuePatch {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DrawSettings {
     /// When entries open. `None` means immediately.
-    pub opens_at: Option<LogTime>,
-    pub closes_at: LogTime,
+    pub opens_at: Option<UnixMillis>,
+    pub closes_at: UnixMillis,
     pub beacon: BeaconRound,
     /// The duration of a winner's hold. `None` means the same duration as for the product's waitlist offers.
-    pub offer_duration: Option<LogDuration>,
+    pub offer_duration: Option<DurationMillis>,
     pub message: Option<OperatorMessage>,
 }
 
@@ -82,7 +82,7 @@ pub struct BeaconRound {
     pub chain_hash: [u8; 32],
     pub round: u64,
     /// When the beacon publishes the round.
-    pub due_at: LogTime,
+    pub due_at: UnixMillis,
 }
 
 /// Identifies a list by its kind and its group or product.
@@ -108,7 +108,7 @@ pub enum WaitingListCommand {
         group: GroupId,
         buyers: Vec<BuyerId>,
         /// `None` means one admission period after now or after the opening, whichever is later.
-        expires_at: Option<LogTime>,
+        expires_at: Option<UnixMillis>,
     },
     /// Removes all entries of a waitlist. Holds that were already offered stay.
     ClearWaitlist(ProductId),
@@ -214,7 +214,7 @@ pub struct QueueView {
     /// The admissions that ended without a hold or an order although units were free.
     pub no_show_total: u64,
     /// The measured mean time for which a buyer keeps a slot.
-    pub mean_slot_duration: LogDuration,
+    pub mean_slot_duration: DurationMillis,
     /// The seed of the shuffle, or `None` before the shuffle.
     pub seed: Option<[u8; 16]>,
 }
@@ -239,7 +239,7 @@ pub enum QueueState {
 impl QueueView {
     /// Estimates the time until a buyer with `ahead` buyers in front is admitted. Returns `None` while the
     /// queue is not admitting.
-    pub fn estimated_wait(&self, ahead: u32) -> Option<LogDuration> {
+    pub fn estimated_wait(&self, ahead: u32) -> Option<DurationMillis> {
         let QueueSettings { max_active, admit_per_minute, .. } = self.settings;
         let slots_needed =
             (u64::from(ahead) + 1 + u64::from(self.active_count)).saturating_sub(max_active.into());
@@ -247,7 +247,7 @@ impl QueueView {
             slots_needed.saturating_mul(self.mean_slot_duration.0) / u64::from(max_active.max(1));
         let rate_wait_ms =
             admit_per_minute.map_or(0, |rate| (u64::from(ahead) + 1) * 60_000 / u64::from(rate.max(1)));
-        (self.state == QueueState::Admitting).then_some(LogDuration(slot_wait_ms.max(rate_wait_ms)))
+        (self.state == QueueState::Admitting).then_some(DurationMillis(slot_wait_ms.max(rate_wait_ms)))
     }
 }
 
@@ -264,7 +264,7 @@ pub struct DrawView {
 pub struct DrawProgress {
     pub phase: DrawPhase,
     pub commitment: Option<[u8; 32]>,
-    pub committed_at: Option<LogTime>,
+    pub committed_at: Option<UnixMillis>,
     pub signature: Option<[u8; 48]>,
     /// The number of entries that have won or lost.
     pub decided_count: u32,
@@ -309,7 +309,7 @@ pub struct EntryView {
     /// order is known.
     pub entries_ahead: Option<u32>,
     /// The end of the admission, or of the offered or won hold.
-    pub expires_at: Option<LogTime>,
+    pub expires_at: Option<UnixMillis>,
     /// The product and quantity of a waitlist or draw entry.
     pub product_and_quantity: Option<(ProductId, u32)>,
     pub reservation: Option<ReservationId>,

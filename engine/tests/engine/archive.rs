@@ -7,17 +7,17 @@ use engine::command::{Refund, Reserve};
 use engine::limits::{ARCHIVE_FILE_ORDERS_MAX, ARCHIVED_REFUNDS_MAX};
 use engine::lists::{self, ListCursor, ListFilter, ShardLists};
 use engine::{
-    Command, ConflictState, LogTime, Outcome, PaymentMode, Proposal, Refusal, SaleTerms, Shard, ShardId,
+    Command, ConflictState, Outcome, PaymentMode, Proposal, Refusal, SaleTerms, Shard, ShardId, UnixMillis,
 };
 
 use crate::archive_files::FakeArchiveFiles;
 use crate::fixtures::{
-    ACTIVATE_RULES_2, INIT_SHARD, START_TIME, apply, order_id, parse_valid, proposal, put_product, refund_id,
-    reload_from_snapshot, reserve_one_unit, sale_terms, usd,
+    INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, order_id, parse_valid, proposal, put_product,
+    refund_id, reload_from_snapshot, reserve_one_unit, sale_terms, usd,
 };
 use crate::sample;
 
-const TWO_DAYS_LATER: LogTime = LogTime(START_TIME.0 + 2 * 86_400_000);
+const TWO_DAYS_LATER: UnixMillis = UnixMillis(START_TIME.0 + 2 * 86_400_000);
 const STALE_ARCHIVE_REFUSAL: Outcome = Outcome::Refused(Refusal::Conflict(ConflictState::ArchiveChanged));
 
 /// Returns a shard in which each of `count` buyers has ordered one ticket, with an idempotency key.
@@ -27,13 +27,13 @@ fn shard_with_orders(count: u32) -> Shard {
     apply(
         &mut shard,
         START_TIME,
-        [INIT_SHARD, ACTIVATE_RULES_2, put_product("ticket", terms)].map(Proposal::new),
+        [INIT_SHARD, UPGRADE_STATE_MACHINE_TO_V2, put_product("ticket", terms)].map(Proposal::new),
     )
     .assert_all_succeeded();
     for number in 0..count {
         let reserve = reserve_one_unit(number.into(), "ticket", &format!("buyer-{number}"));
         let purchase = Command::Reserve(Reserve { order_immediately: true, ..reserve });
-        apply(&mut shard, LogTime(START_TIME.0 + u64::from(number)), [proposal(Some(number), purchase)])
+        apply(&mut shard, UnixMillis(START_TIME.0 + u64::from(number)), [proposal(Some(number), purchase)])
             .assert_all_succeeded();
     }
     shard

@@ -6,8 +6,8 @@ use engine::limits::IDEMPOTENCY_KEYS_PER_BUYER;
 use engine::{Command, Outcome, PaymentMode, Proposal, SaleTerms, Shard, ShardId, codec};
 
 use crate::fixtures::{
-    ACTIVATE_RULES_2, INIT_SHARD, START_TIME, apply, cancel, order_id, parse_valid, proposal, put_product,
-    refund_id, reload_from_snapshot, reserve_one_unit, sale_terms, take_journal_events,
+    INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, cancel, order_id, parse_valid, proposal,
+    put_product, refund_id, reload_from_snapshot, reserve_one_unit, sale_terms, take_journal_events,
 };
 use crate::sample;
 
@@ -48,8 +48,12 @@ fn every_kind_of_event_is_redacted_for_the_erased_buyer_only() {
 fn keys_of_erased_buyers_do_not_block_refunds() {
     let mut shard = Shard::new(ShardId(0));
     let terms = SaleTerms { payment_mode: PaymentMode::None, ..sale_terms(5, 5) };
-    let setup =
-        [INIT_SHARD, ACTIVATE_RULES_2, put_product("held", sale_terms(5, 5)), put_product("free", terms)];
+    let setup = [
+        INIT_SHARD,
+        UPGRADE_STATE_MACHINE_TO_V2,
+        put_product("held", sale_terms(5, 5)),
+        put_product("free", terms),
+    ];
     let reserves =
         [reserve_one_unit(1, "held", "alice"), reserve_one_unit(2, "free", "alice")].map(Command::Reserve);
     apply(&mut shard, START_TIME, setup.into_iter().chain(reserves).map(Proposal::new))

@@ -3,21 +3,23 @@
 use std::fmt::Debug;
 use std::str::FromStr;
 
-use engine::command::{ActivateRules, Cancel, InitShard, PutProduct, Reserve, SaveProduct};
+use engine::command::{Cancel, InitShard, PutProduct, Reserve, SaveProduct, UpgradeStateMachine};
 use engine::saga::PaymentParams;
 use engine::waiting_lists::{BeaconRound, DrawSettings, QueueSettings, SaleMode, WaitingListCommand};
 use engine::{
-    AdjustmentId, Batch, Command, Event, EventBlock, IdempotencyFingerprint, IdempotencyScope, LogDuration,
-    LogTime, Money, OrderId, Outcome, PaymentMode, ProductDetails, Proposal, RefundId, ReservationId,
-    ReturnId, SaleTerms, Shard, ShardId, ShardResponse, SnapshotLoader, limits, snapshot,
+    AdjustmentId, Batch, Command, DurationMillis, Event, EventBlock, IdempotencyFingerprint,
+    IdempotencyScope, Money, OrderId, Outcome, PaymentMode, ProductDetails, Proposal, RefundId,
+    ReservationId, ReturnId, SaleTerms, Shard, ShardId, ShardResponse, SnapshotLoader, UnixMillis, limits,
+    snapshot,
 };
 
 /// Friday, 27 November 2026, midnight.
-pub(crate) const START_TIME: LogTime = LogTime(1_795_737_600_000);
+pub(crate) const START_TIME: UnixMillis = UnixMillis(1_795_737_600_000);
 pub(crate) const SECRET: [u8; 16] = [5; 16];
 pub(crate) const INIT_SHARD: Command = Command::InitShard(InitShard { secret: SECRET });
-/// Switches a shard to rules version 2, the second version of the state machine.
-pub(crate) const ACTIVATE_RULES_2: Command = Command::ActivateRules(ActivateRules { version: 2 });
+/// Switches a shard to state machine version 2, the second version of the state machine.
+pub(crate) const UPGRADE_STATE_MACHINE_TO_V2: Command =
+    Command::UpgradeStateMachine(UpgradeStateMachine { version: 2 });
 
 /// Parses text that is known to be valid.
 pub(crate) fn parse_valid<T: FromStr<Err: Debug>>(text: &str) -> T {
@@ -58,8 +60,8 @@ pub(crate) fn sale_terms(stock: u64, max_per_buyer: u32) -> SaleTerms {
         stock,
         max_per_buyer,
         max_per_buyer_in_group: None,
-        hold_duration: LogDuration::from_secs(600),
-        opens_at: LogTime(0),
+        hold_duration: DurationMillis::from_secs(600),
+        opens_at: UnixMillis(0),
         closes_at: None,
         payment_mode: PaymentMode::External,
         lane_count: 1,
@@ -74,7 +76,7 @@ pub(crate) fn put_product_with_waitlist(product: &str, terms: SaleTerms) -> Comm
     let put = PutProduct { product: parse_valid(product), terms, if_revision: None };
     let details = ProductDetails {
         has_waitlist: true,
-        offer_duration: Some(LogDuration::from_secs(120)),
+        offer_duration: Some(DurationMillis::from_secs(120)),
         ..ProductDetails::default()
     };
     Command::SaveProduct(Box::new(SaveProduct { put, details, paused: None }))
@@ -96,7 +98,7 @@ pub(crate) fn queue_settings(max_active: u32) -> QueueSettings {
     QueueSettings {
         max_active,
         admit_per_minute: None,
-        admission_duration: LogDuration::from_secs(300),
+        admission_duration: DurationMillis::from_secs(300),
         opens_at: None,
         max_waiting: limits::WAITING_LIST_ENTRIES_MAX,
         paused: false,
@@ -107,9 +109,12 @@ pub(crate) fn queue_settings(max_active: u32) -> QueueSettings {
 /// A draw that is open from the start.
 ///
 /// Do not change the values: the files in `engine/tests/samples/` encode them.
-pub(crate) fn draw_mode(closes_at: LogTime) -> SaleMode {
-    let beacon =
-        BeaconRound { chain_hash: [4; 32], round: 123, due_at: closes_at.after(LogDuration::from_secs(300)) };
+pub(crate) fn draw_mode(closes_at: UnixMillis) -> SaleMode {
+    let beacon = BeaconRound {
+        chain_hash: [4; 32],
+        round: 123,
+        due_at: closes_at.after(DurationMillis::from_secs(300)),
+    };
     SaleMode::Draw(DrawSettings { opens_at: None, closes_at, beacon, offer_duration: None, message: None })
 }
 
@@ -175,14 +180,17 @@ pub(crate) fn apply_batch(shard: &mut Shard, batch: &Batch) -> ApplyOutput {
     applied
 }
 
-/// Applies one batch under the shard's active rules version.
+/// Applies one batch under the shard's active state machine version.
 pub(crate) fn apply(
     shard: &mut Shard,
-    now: LogTime,
+    now: UnixMillis,
     proposals: impl IntoIterator<Item = Proposal>,
 ) -> ApplyOutput {
-    let batch =
-        Batch { now, rules_version: shard.rules_version(), proposals: proposals.into_iter().collect() };
+    let batch = Batch {
+        now,
+        state_machine_version: shard.state_machine_version(),
+        proposals: proposals.into_iter().collect(),
+    };
     apply_batch(shard, &batch)
 }
 
@@ -216,7 +224,7 @@ pub(crate) fn take_journal_events(shard: &mut Shard) -> Vec<Event> {
 }
 
 /// Fills in a payment's amount if it is missing, so that responses can be compared. A payment attempt from
-/// rules version 1 stores no amount until its hold is edited, and a client sees no difference.
+/// state machine version 1 stores no amount until its hold is edited, and a client sees no difference.
 pub(crate) fn with_payment_amount(mut response: ShardResponse) -> ShardResponse {
     if let ShardResponse::Reservation(view) = &mut response
         && let Some(payment) = &mut view.payment

@@ -7,10 +7,10 @@
 use std::path::Path;
 
 use engine::archive::ArchivedOrder;
-use engine::command::NodeRegister;
+use engine::command::CasRegister;
 use engine::lane::{LaneTransfer, LaneUsage, SyncLane};
 use engine::{
-    Batch, Command, EventBlock, INITIAL_RULES_VERSION, ProductId, Proposal, SaleTerms, Shard, codec,
+    Batch, Command, EventBlock, INITIAL_STATE_MACHINE_VERSION, ProductId, Proposal, SaleTerms, Shard, codec,
 };
 
 use crate::fixtures::{self, START_TIME};
@@ -24,7 +24,8 @@ use crate::sample_waiting_lists;
 fn reads_format_1_batches() {
     for (name, commands) in [("batch-1.hex", base_commands()), ("batch-1-payments.hex", payment_commands())] {
         let proposals = commands.into_iter().map(Proposal::new).collect();
-        let batch = Batch { now: START_TIME, rules_version: INITIAL_RULES_VERSION, proposals };
+        let batch =
+            Batch { now: START_TIME, state_machine_version: INITIAL_STATE_MACHINE_VERSION, proposals };
         let stored = read_sample(name, || vec![codec::encode(&batch)]);
         assert_eq!(codec::decode(&stored[0]), Ok(batch), "{name}");
     }
@@ -49,7 +50,7 @@ fn reads_format_1_snapshot_with_payments() {
     assert!(loaded.payment_tasks(None).eq(shard.payment_tasks(None)));
 }
 
-/// Replicas of the last release must compute the same bytes and hash until rules (state machine) version 2 is
+/// Replicas of the last release must compute the same bytes and hash until state machine version 2 is
 /// active.
 #[test]
 fn reads_format_1_snapshot_with_outbox() {
@@ -68,7 +69,7 @@ fn reads_format_1_snapshot_with_archive() {
 #[test]
 fn reads_format_1_batch_with_archive_commands() {
     let proposals = archived_sample().commands.into_iter().map(Proposal::new).collect();
-    let batch = Batch { now: START_TIME, rules_version: 2, proposals };
+    let batch = Batch { now: START_TIME, state_machine_version: 2, proposals };
     let stored = read_sample("batch-1-archive.hex", || vec![codec::encode(&batch)]);
     assert_eq!(codec::decode(&stored[0]), Ok(batch));
 }
@@ -92,7 +93,7 @@ fn reads_format_1_event_blocks() {
 #[test]
 fn reads_format_1_batch_with_waiting_list_commands() {
     let proposals = sample_waiting_lists::commands().into_iter().flatten().map(Proposal::new).collect();
-    let batch = Batch { now: START_TIME, rules_version: 2, proposals };
+    let batch = Batch { now: START_TIME, state_machine_version: 2, proposals };
     let stored = read_sample("batch-1-access.hex", || vec![codec::encode(&batch)]);
     assert_eq!(codec::decode(&stored[0]), Ok(batch));
 }
@@ -125,13 +126,14 @@ fn reads_format_1_waiting_list_views() {
 
 #[test]
 fn reads_format_1_node_register() {
-    let command = Command::SetNodeRegister(Box::new(NodeRegister { version: 1, value: b"layout".to_vec() }));
-    let batch = Batch { now: START_TIME, rules_version: 2, proposals: vec![Proposal::new(command.clone())] };
+    let command = Command::SetCasRegister(Box::new(CasRegister { version: 1, value: b"layout".to_vec() }));
+    let batch =
+        Batch { now: START_TIME, state_machine_version: 2, proposals: vec![Proposal::new(command.clone())] };
     let stored = read_sample("batch-1-register.hex", || vec![codec::encode(&batch)]);
     assert_eq!(codec::decode(&stored[0]), Ok(batch));
 
     let mut shard = Shard::new(SHARD);
-    for command in [fixtures::INIT_SHARD, fixtures::ACTIVATE_RULES_2, command] {
+    for command in [fixtures::INIT_SHARD, fixtures::UPGRADE_STATE_MACHINE_TO_V2, command] {
         fixtures::apply(&mut shard, START_TIME, [Proposal::new(command)]).assert_all_succeeded();
     }
     let loaded = load(&read_sample("snapshot-1-register.hex", || snapshot_chunks(&shard)));
@@ -149,7 +151,7 @@ fn reads_format_1_lanes() {
     let mut lanes = [Shard::new(SHARD), Shard::new(SHARD)];
     for shard in &mut lanes {
         run(shard, fixtures::INIT_SHARD);
-        run(shard, fixtures::ACTIVATE_RULES_2);
+        run(shard, fixtures::UPGRADE_STATE_MACHINE_TO_V2);
     }
     let put = fixtures::put_product("shoe", SaleTerms { lane_count: 3, ..fixtures::sale_terms(1_000, 2) });
     run(&mut lanes[0], put);
@@ -165,7 +167,7 @@ fn reads_format_1_lanes() {
         (0, Command::ReportLanes(product.clone(), vec![usage])),
     ];
     let proposals = steps.iter().map(|(_, command)| Proposal::new(command.clone())).collect();
-    let batch = Batch { now: START_TIME, rules_version: 2, proposals };
+    let batch = Batch { now: START_TIME, state_machine_version: 2, proposals };
     let stored = read_sample("batch-1-lanes.hex", || vec![codec::encode(&batch)]);
     assert_eq!(codec::decode(&stored[0]), Ok(batch));
 

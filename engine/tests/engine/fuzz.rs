@@ -11,17 +11,17 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use allocation_counter::measure;
 use engine::archive::RestoreOrder;
 use engine::command::{
-    ActivateRules, AdjustStock, ChangeGroup, ChangeStatus, ChangeStock, GroupChange, Refund, Reserve,
-    ReturnUnits, SaveProduct, StatusChange, StockChange,
+    AdjustStock, ChangeGroup, ChangeStatus, ChangeStock, GroupChange, Refund, Reserve, ReturnUnits,
+    SaveProduct, StatusChange, StockChange, UpgradeStateMachine,
 };
 use engine::{
-    Batch, Command, Extension, LogDuration, LogTime, MAX_RULES_VERSION, Metadata, Outcome, ProductDetails,
-    Proposal, Shard, codec,
+    Batch, Command, DurationMillis, Extension, MAX_STATE_MACHINE_VERSION, Metadata, Outcome, ProductDetails,
+    Proposal, Shard, UnixMillis, codec,
 };
 
 use crate::fixtures::{
-    ACTIVATE_RULES_2, INIT_SHARD, START_TIME, apply, env_number, load_snapshot, parse_valid, refund_id,
-    return_id,
+    INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, env_number, load_snapshot, parse_valid,
+    refund_id, return_id,
 };
 use crate::{sample, sample_waiting_lists};
 
@@ -49,7 +49,7 @@ fn command_and_batch_decoders_never_panic() {
 #[test]
 fn checkout_commands_with_arbitrary_values_never_panic() {
     let proposals = sample::checkout_commands().into_iter().map(Proposal::new).collect();
-    let batch = Batch { now: START_TIME, rules_version: MAX_RULES_VERSION, proposals };
+    let batch = Batch { now: START_TIME, state_machine_version: MAX_STATE_MACHINE_VERSION, proposals };
     fuzz_decoder(&[codec::encode(&batch)], |bytes| {
         entry::decode_batch(bytes).inspect(entry::apply_to_new_shard).is_some()
     });
@@ -60,12 +60,12 @@ fn checkout_commands_with_arbitrary_values_never_panic() {
 #[test]
 fn waiting_list_commands_with_arbitrary_values_never_panic() {
     let proposals = sample_waiting_lists::commands().into_iter().flatten().map(Proposal::new).collect();
-    let batch = Batch { now: START_TIME, rules_version: MAX_RULES_VERSION, proposals };
+    let batch = Batch { now: START_TIME, state_machine_version: MAX_STATE_MACHINE_VERSION, proposals };
     fuzz_decoder(&[codec::encode(&batch)], |bytes| {
         let Some(Batch { now, proposals, .. }) = entry::decode_batch(bytes) else { return false };
         let mut shard = Shard::new(sample::SHARD);
-        apply(&mut shard, START_TIME, [INIT_SHARD, ACTIVATE_RULES_2].map(Proposal::new));
-        for now in [now, sample_waiting_lists::OPENS_AT, LogTime::NEVER] {
+        apply(&mut shard, START_TIME, [INIT_SHARD, UPGRADE_STATE_MACHINE_TO_V2].map(Proposal::new));
+        for now in [now, sample_waiting_lists::OPENS_AT, UnixMillis::NEVER] {
             apply(&mut shard, now, proposals.clone());
             entry::check_hash(&shard);
         }
@@ -139,10 +139,10 @@ fn restoring_an_arbitrary_order_never_panics() {
 #[test]
 fn smallest_commands_decode_at_any_batch_length() {
     let smallest =
-        Proposal { not_after: LogTime(0), ..Proposal::new(Command::ResumeProduct(parse_valid("x"))) };
+        Proposal { not_after: UnixMillis(0), ..Proposal::new(Command::ResumeProduct(parse_valid("x"))) };
     let batch = |count| Batch {
-        now: LogTime(0),
-        rules_version: MAX_RULES_VERSION,
+        now: UnixMillis(0),
+        state_machine_version: MAX_STATE_MACHINE_VERSION,
         proposals: vec![smallest.clone(); count],
     };
     let command_len = codec::encode(&batch(2)).len() - codec::encode(&batch(1)).len();
@@ -188,8 +188,9 @@ fn decode_within_memory_limit<T>(
 /// Returns encoded samples: each command alone and in its own batch, an empty batch, and a batch of all
 /// commands.
 fn encoded_command_samples() -> Vec<Vec<u8>> {
-    let batch =
-        |proposals| codec::encode(&Batch { now: START_TIME, rules_version: MAX_RULES_VERSION, proposals });
+    let batch = |proposals| {
+        codec::encode(&Batch { now: START_TIME, state_machine_version: MAX_STATE_MACHINE_VERSION, proposals })
+    };
     let all = sample::base_commands()
         .into_iter()
         .chain(sample::payment_commands())
@@ -204,7 +205,7 @@ fn encoded_command_samples() -> Vec<Vec<u8>> {
     singles.chain([batch(Vec::new()), batch(all.clone())]).collect()
 }
 
-/// Commands that use every catalog field and variant added in rules version 2 (the second version of the
+/// Commands that use every catalog field and variant added in state machine version 2 (the second version of the
 /// state machine).
 fn catalog_commands() -> Vec<Command> {
     let metadata = Metadata::new([("city".to_owned(), "Köln".to_owned())].into()).expect("metadata");
@@ -218,7 +219,7 @@ fn catalog_commands() -> Vec<Command> {
         buyer_can_edit: true,
         require_charges: false,
         has_waitlist: true,
-        offer_duration: Some(LogDuration::from_secs(60)),
+        offer_duration: Some(DurationMillis::from_secs(60)),
     };
     let upgrade = |command| match command {
         Command::PutProduct(put) => {
@@ -243,19 +244,20 @@ fn catalog_commands() -> Vec<Command> {
         }
         other => other,
     };
-    let change = GroupChange { paused: Some(true), opens_at: Some(LogTime(1)), closes_at: Some(None) };
+    let change = GroupChange { paused: Some(true), opens_at: Some(UnixMillis(1)), closes_at: Some(None) };
     let group = Command::ChangeGroup(ChangeGroup { group: parse_valid("shoe"), change });
     sample::base_commands().into_iter().map(upgrade).chain([group]).collect()
 }
 
 fn catalog_shard() -> Shard {
     let mut commands = catalog_commands();
-    commands.insert(1, Command::ActivateRules(ActivateRules { version: MAX_RULES_VERSION }));
+    commands
+        .insert(1, Command::UpgradeStateMachine(UpgradeStateMachine { version: MAX_STATE_MACHINE_VERSION }));
     let (mut shard, mut outcomes) = (Shard::new(sample::SHARD), Vec::new());
     for command in commands {
         let batch = Batch {
             now: START_TIME,
-            rules_version: shard.rules_version(),
+            state_machine_version: shard.state_machine_version(),
             proposals: vec![Proposal::new(command)],
         };
         shard.apply_without_events(&batch, &mut outcomes);

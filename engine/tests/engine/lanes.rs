@@ -13,7 +13,7 @@ use proptest::prelude::*;
 use proptest::sample::Index;
 
 use crate::fixtures::{
-    ACTIVATE_RULES_2, INIT_SHARD, START_TIME, adjustment_id, apply, cancel, order_id, parse_valid,
+    INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, adjustment_id, apply, cancel, order_id, parse_valid,
     put_product, reload_from_snapshot, reservation_id, reserve_one_unit, sale_terms, usd,
 };
 
@@ -108,7 +108,7 @@ impl LanesAndModel {
     fn new() -> LanesAndModel {
         let shard = |id| {
             let mut shard = Shard::new(ShardId(id));
-            apply(&mut shard, START_TIME, [INIT_SHARD, ACTIVATE_RULES_2].map(Proposal::new))
+            apply(&mut shard, START_TIME, [INIT_SHARD, UPGRADE_STATE_MACHINE_TO_V2].map(Proposal::new))
                 .assert_all_succeeded();
             shard
         };

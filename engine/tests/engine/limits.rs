@@ -3,18 +3,18 @@
 
 use engine::command::{AdjustStock, Confirm, PutProduct, Reserve, SaveProduct};
 use engine::{
-    Command, CommandSuccess, ConflictState, EditReservation, InvalidField, LogTime, Outcome, ProductDetails,
-    Proposal, Refusal, SaleTerms, Shard, ShardId, limits,
+    Command, CommandSuccess, ConflictState, EditReservation, InvalidField, Outcome, ProductDetails, Proposal,
+    Refusal, SaleTerms, Shard, ShardId, UnixMillis, limits,
 };
 
 use crate::fixtures::{
-    ACTIVATE_RULES_2, INIT_SHARD, START_TIME, adjustment_id, apply, cancel, order_id, parse_valid, proposal,
-    put_product, reload_from_snapshot, reservation_id, reserve_one_unit, sale_terms, usd,
+    INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, adjustment_id, apply, cancel, order_id, parse_valid,
+    proposal, put_product, reload_from_snapshot, reservation_id, reserve_one_unit, sale_terms, usd,
 };
 
 struct TestShard {
     shard: Shard,
-    now: LogTime,
+    now: UnixMillis,
 }
 
 impl TestShard {
@@ -149,10 +149,10 @@ fn products_per_shard_are_limited() {
 #[test]
 fn deadlines_work_at_maximum_log_time() {
     let mut test_shard = TestShard::new();
-    test_shard.now = LogTime::NEVER;
+    test_shard.now = UnixMillis::NEVER;
     test_shard.execute(Some(1), reserve("alice", 1, 1));
     let deadline = test_shard.shard.next_deadline().expect("the hold has a deadline");
-    assert!(deadline > test_shard.shard.now() && deadline < LogTime::NEVER);
+    assert!(deadline > test_shard.shard.now() && deadline < UnixMillis::NEVER);
     test_shard.execute(Some(2), cancel(1));
     assert_eq!(test_shard.shard.next_deadline(), None);
 }
@@ -198,7 +198,7 @@ fn provider_cursor_limit_refuses_only_new_accounts() {
     let advance =
         |number: usize| Command::AdvanceProviderCursor(parse_valid(&format!("account-{number}")), START_TIME);
     let mut test_shard = TestShard::new();
-    test_shard.execute(None, ACTIVATE_RULES_2);
+    test_shard.execute(None, UPGRADE_STATE_MACHINE_TO_V2);
     (0..limits::PROVIDER_CURSORS_MAX).for_each(|number| test_shard.execute(None, advance(number)));
     let refused = Outcome::Refused(Refusal::Invalid(InvalidField::ProviderCursors));
     assert_eq!(test_shard.send(None, advance(limits::PROVIDER_CURSORS_MAX)), refused);
@@ -208,7 +208,7 @@ fn provider_cursor_limit_refuses_only_new_accounts() {
 #[test]
 fn buyer_edit_limit_survives_a_reload_and_does_not_apply_to_the_shop() {
     let mut test_shard = TestShard::new();
-    test_shard.execute(None, ACTIVATE_RULES_2);
+    test_shard.execute(None, UPGRADE_STATE_MACHINE_TO_V2);
     let terms = SaleTerms { opens_at: START_TIME, ..sale_terms(1_000, 2) };
     let put = PutProduct { product: parse_valid("thing"), terms, if_revision: None };
     let details = ProductDetails { buyer_can_edit: true, ..ProductDetails::default() };

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use engine::command::{Cancel, InitShard, Reserve};
 use engine::lists::{self, ListCursor, ListFilter, ShardLists};
 use engine::view::{ReservationStatus, ReservationView};
-use engine::{Command, LogDuration, OrderId, Proposal, ReservationId, Shard, ShardId};
+use engine::{Command, DurationMillis, OrderId, Proposal, ReservationId, Shard, ShardId};
 
 use crate::fixtures::{self, START_TIME, parse_valid, put_product, reserve_one_unit, sale_terms};
 
@@ -30,7 +30,7 @@ fn shards_with_holds() -> Vec<Shard> {
 }
 
 fn apply(shard: &mut Shard, seconds: u64, command: Command) {
-    let now = START_TIME.after(LogDuration::from_secs(seconds));
+    let now = START_TIME.after(DurationMillis::from_secs(seconds));
     fixtures::apply(shard, now, [Proposal::new(command)]).assert_all_succeeded();
 }
 

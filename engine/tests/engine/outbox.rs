@@ -1,5 +1,5 @@
 //! Checks event consumers, and the events handed to the journal (the node's event files), against a model
-//! that keeps every event and one cursor per consumer. Sequences start under rules (state machine) version 1,
+//! that keeps every event and one cursor per consumer. Sequences start under state machine version 1,
 //! where the state holds events too, and may activate version 2.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,14 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use engine::command::{AcknowledgeEvents, AdjustStock, ReplayEvents};
 use engine::limits::OUTBOX_BYTES_MAX;
 use engine::{
-    AdjustmentId, Command, ConsumerName, Event, EventBlock, EventId, Extension, InvalidField, LogTime,
-    Outcome, Proposal, Refusal, Shard, ShardId,
+    AdjustmentId, Command, ConsumerName, Event, EventBlock, EventId, Extension, InvalidField, Outcome,
+    Proposal, Refusal, Shard, ShardId, UnixMillis,
 };
 use proptest::prelude::*;
 
 use crate::fixtures::{
-    ACTIVATE_RULES_2, INIT_SHARD, START_TIME, apply, parse_valid, put_product, reload_from_snapshot,
-    sale_terms, snapshot_contains, take_journal_events,
+    INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, parse_valid, put_product,
+    reload_from_snapshot, sale_terms, snapshot_contains, take_journal_events,
 };
 
 const SHARD: ShardId = ShardId(3);
@@ -46,9 +46,9 @@ enum Action {
     /// Moves a consumer's cursor to this percentage of all events.
     Replay(u8, u64),
     Unsubscribe(u8),
-    /// Activates rules version 2, in one batch with an event before and after it.
-    ActivateRules2,
-    /// Restarts from a snapshot. Under rules version 1, the journal is lost too, as on a node of the last
+    /// Activates state machine version 2, in one batch with an event before and after it.
+    UpgradeStateMachineToV2,
+    /// Restarts from a snapshot. Under state machine version 1, the journal is lost too, as on a node of the last
     /// release.
     Reload,
 }
@@ -97,7 +97,7 @@ impl ShardAndModel {
                     );
                 };
                 state.cursor += (newest - state.cursor) * percent / 100;
-                if self.shard.rules_version() == 1 {
+                if self.shard.state_machine_version() == 1 {
                     state.journal_required_after = state.cursor;
                 }
                 let command = acknowledge(number, state.cursor, state.replay_count);
@@ -113,11 +113,11 @@ impl ShardAndModel {
                 self.consumers.remove(&consumer_name(number));
                 self.apply(vec![Command::Unsubscribe(consumer_name(number))]);
             }
-            Action::ActivateRules2 => {
-                self.apply(vec![adjust_stock(), ACTIVATE_RULES_2, adjust_stock()]);
+            Action::UpgradeStateMachineToV2 => {
+                self.apply(vec![adjust_stock(), UPGRADE_STATE_MACHINE_TO_V2, adjust_stock()]);
             }
             Action::Reload => {
-                if self.shard.rules_version() == 1 {
+                if self.shard.state_machine_version() == 1 {
                     self.journal.clear();
                 }
                 self.shard = reload_from_snapshot(&self.shard);
@@ -130,7 +130,7 @@ impl ShardAndModel {
         let outcomes =
             self.apply(vec![Command::ReplayEvents(ReplayEvents { consumer: consumer.clone(), sequence })]);
         let refusal = match self.consumers.get_mut(&consumer) {
-            _ if self.shard.rules_version() == 1 => Refusal::NotReady,
+            _ if self.shard.state_machine_version() == 1 => Refusal::NotReady,
             _ if sequence > self.shard.event_sequence() => Refusal::Invalid(InvalidField::Sequence),
             None => Refusal::NotFound,
             Some(state) => {
@@ -152,7 +152,9 @@ impl ShardAndModel {
             prop_assert_eq!(self.shard.consumer_cursor(&consumer), state.map(|state| state.cursor));
             prop_assert_eq!(self.shard.replay_count(&consumer), state.map_or(0, |state| state.replay_count));
         }
-        prop_assert!(self.shard.rules_version() == 1 || !snapshot_contains(&self.shard, b"counted again"));
+        prop_assert!(
+            self.shard.state_machine_version() == 1 || !snapshot_contains(&self.shard, b"counted again")
+        );
         Ok(())
     }
 }
@@ -186,13 +188,13 @@ fn action() -> impl Strategy<Value = Action> {
         1 => (0..4_u8).prop_map(Action::Unsubscribe),
         1 => (0..4_u8).prop_map(Action::AcknowledgeLate),
         1 => (0..4_u8, 0..=110_u64).prop_map(|(number, percent)| Action::Replay(number, percent)),
-        1 => prop_oneof![1 => Just(Action::ActivateRules2), 2 => Just(Action::Reload)],
+        1 => prop_oneof![1 => Just(Action::UpgradeStateMachineToV2), 2 => Just(Action::Reload)],
     ]
 }
 
 #[test]
 fn journaled_events_are_skipped_without_changing_the_state() {
-    for actions in [&[Action::Subscribe(0)][..], &[Action::Subscribe(0), Action::ActivateRules2]] {
+    for actions in [&[Action::Subscribe(0)][..], &[Action::Subscribe(0), Action::UpgradeStateMachineToV2]] {
         let [mut plain, mut skipping] = [(); 2].map(|()| ShardAndModel::new());
         for system in [&mut plain, &mut skipping] {
             actions.iter().for_each(|action| system.perform(action));
@@ -205,7 +207,7 @@ fn journaled_events_are_skipped_without_changing_the_state() {
             );
             take_journal_events(shard)
         });
-        let skipped = if plain.shard.rules_version() == 1 { 0 } else { 2 };
+        let skipped = if plain.shard.state_machine_version() == 1 { 0 } else { 2 };
         assert_eq!(
             (remaining.as_slice(), skipping.shard.state_hash()),
             (&all[skipped..], plain.shard.state_hash())
@@ -215,7 +217,7 @@ fn journaled_events_are_skipped_without_changing_the_state() {
 
 proptest! {
     /// The journal has every event that a consumer must still receive, also after a restart from a snapshot
-    /// and after the activation of rules version 2.
+    /// and after the activation of state machine version 2.
     #[test]
     fn no_event_of_a_consumer_is_lost(actions in prop::collection::vec(action(), 1..60)) {
         let mut system = ShardAndModel::new();
@@ -226,7 +228,7 @@ proptest! {
     }
 }
 
-/// Under rules version 1, the outbox (the events kept in the state) exceeds its size limit. It must drop the
+/// Under state machine version 1, the outbox (the events kept in the state) exceeds its size limit. It must drop the
 /// same events as replicas of the last release do, while the journal keeps them all.
 #[test]
 fn full_outbox_drops_events_from_the_state_but_not_from_the_journal() {
@@ -242,7 +244,7 @@ fn full_outbox_drops_events_from_the_state_but_not_from_the_journal() {
     assert!(system.journal.keys().copied().eq(cursor + 1..=system.shard.event_sequence()));
     let oldest = system.shard.journal_start_cursor();
     system.perform(&Action::Reload);
-    system.apply(vec![ACTIVATE_RULES_2]);
+    system.apply(vec![UPGRADE_STATE_MACHINE_TO_V2]);
     system.perform(&Action::Reload);
     assert_eq!(
         (system.shard.journal_start_cursor(), system.shard.consumer_cursor(&consumer_name(0))),
@@ -282,7 +284,7 @@ fn event_ids_are_unique() {
     system.apply(vec![adjust_stock(), adjust_stock()]);
     let ids = |shard, offset| -> Vec<EventId> {
         let shifted =
-            |event: &Event| Event { occurred_at: LogTime(event.occurred_at.0 + offset), ..event.clone() };
+            |event: &Event| Event { occurred_at: UnixMillis(event.occurred_at.0 + offset), ..event.clone() };
         system.events.iter().map(|event| shifted(event).id(shard)).collect()
     };
     let histories = [ids(SHARD, 0), ids(SHARD, 1), ids(ShardId(4), 0)];

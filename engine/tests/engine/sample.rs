@@ -10,15 +10,15 @@ use engine::saga::{
 };
 use engine::view::{Dispute, RefundStatus};
 use engine::{
-    AdjustmentId, AmountLimits, ChargeKind, ChargeLine, Command, EditReservation, Extension, LogDuration,
-    LogTime, Metadata, MetadataPatch, OrderId, PaymentMode, ProductDetails, RefundId, ReservationId,
-    ReturnId, SaleTerms, Shard, ShardId,
+    AdjustmentId, AmountLimits, ChargeKind, ChargeLine, Command, DurationMillis, EditReservation, Extension,
+    Metadata, MetadataPatch, OrderId, PaymentMode, ProductDetails, RefundId, ReservationId, ReturnId,
+    SaleTerms, Shard, ShardId, UnixMillis,
 };
 
 use crate::archive_files::FakeArchiveFiles;
 use crate::fixtures::{
-    ACTIVATE_RULES_2, INIT_SHARD, START_TIME, apply, parse_valid, proposal, put_product, reserve_one_unit,
-    sale_terms, usd,
+    INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, parse_valid, proposal, put_product,
+    reserve_one_unit, sale_terms, usd,
 };
 
 pub(crate) const SHARD: ShardId = ShardId(3);
@@ -28,7 +28,7 @@ pub(crate) const SHARD: ShardId = ShardId(3);
 pub(crate) fn base_shard() -> Shard {
     let mut shard = Shard::new(SHARD);
     for (number, command) in (0_u32..).zip(base_commands()) {
-        let now = LogTime(START_TIME.0 + 1_000 * u64::from(number));
+        let now = UnixMillis(START_TIME.0 + 1_000 * u64::from(number));
         apply(&mut shard, now, [proposal((number > 0).then_some(number), command)]).assert_all_succeeded();
     }
     shard
@@ -40,7 +40,7 @@ pub(crate) fn shard_with_payments() -> Shard {
     let mut shard = base_shard();
     for (number, command) in (100_u32..).zip(payment_commands()) {
         let is_client_request = !matches!(command, Command::ReportTask(_) | Command::ProviderEvent(_));
-        let now = LogTime(START_TIME.0 + 30_000 + 1_000 * u64::from(number));
+        let now = UnixMillis(START_TIME.0 + 30_000 + 1_000 * u64::from(number));
         apply(&mut shard, now, [proposal(is_client_request.then_some(number), command)])
             .assert_all_succeeded();
     }
@@ -64,7 +64,10 @@ pub(crate) fn payment_commands() -> Vec<Command> {
         pay(12),
         report(12, ProviderResult::Authorized { capture_before: None }),
         report(13, ProviderResult::Processing),
-        report(14, ProviderResult::Authorized { capture_before: Some(LogTime(START_TIME.0 + 600_000_000)) }),
+        report(
+            14,
+            ProviderResult::Authorized { capture_before: Some(UnixMillis(START_TIME.0 + 600_000_000)) },
+        ),
         report(15, ProviderResult::Captured),
         refund(15, 10, Some(40), false),
         report(15, ProviderResult::RefundCreated(refund_id(10), parse_valid("re-10"))),
@@ -77,19 +80,21 @@ pub(crate) fn payment_commands() -> Vec<Command> {
     commands
 }
 
-/// Returns [`shard`] under rules (state machine) version 2, plus edited holds, a return, a partial capture, a
+/// Returns [`shard`] under state machine version 2, plus edited holds, a return, a partial capture, a
 /// reduced refund and a dispute. It also has a refund made directly at the provider, a pending read of a
 /// payment, and a position in the provider's event list.
 pub(crate) fn shard_with_checkout() -> Shard {
     let mut shard = base_shard();
-    for (number, command) in (200_u32..).zip([ACTIVATE_RULES_2].into_iter().chain(checkout_commands())) {
-        apply(&mut shard, LogTime(START_TIME.0 + 60_000), [proposal(Some(number), command)])
+    for (number, command) in
+        (200_u32..).zip([UPGRADE_STATE_MACHINE_TO_V2].into_iter().chain(checkout_commands()))
+    {
+        apply(&mut shard, UnixMillis(START_TIME.0 + 60_000), [proposal(Some(number), command)])
             .assert_all_succeeded();
     }
     shard
 }
 
-/// Returns the commands that [`shard_with_checkout`] applies after it activates rules version 2.
+/// Returns the commands that [`shard_with_checkout`] applies after it activates state machine version 2.
 pub(crate) fn checkout_commands() -> Vec<Command> {
     let order = OrderId::new(SHARD, START_TIME.0, 20);
     let options = Extension(PaymentOptions {
@@ -116,7 +121,7 @@ pub(crate) fn checkout_commands() -> Vec<Command> {
             Command::Reserve(reserve("edited", &format!("buyer-{number}"), number)),
             edit(number),
             pay_with_options(number),
-            report(number, ProviderResult::StartedWithWindow(LogDuration(300_000))),
+            report(number, ProviderResult::StartedWithWindow(DurationMillis(300_000))),
             report(number, ProviderResult::Created(parse_valid(&format!("pi-{number}")))),
         ]);
     }
@@ -136,7 +141,7 @@ pub(crate) fn checkout_commands() -> Vec<Command> {
     commands
 }
 
-/// Returns [`shard`] plus a consumer with unacknowledged events and an archived product, under rules version
+/// Returns [`shard`] plus a consumer with unacknowledged events and an archived product, under state machine version
 /// 1.
 pub(crate) fn shard_with_outbox() -> Shard {
     let mut shard = base_shard();
@@ -145,7 +150,7 @@ pub(crate) fn shard_with_outbox() -> Shard {
         adjust_stock(),
         Command::ArchiveProduct(parse_valid("slot")),
     ];
-    apply(&mut shard, LogTime(START_TIME.0 + 60_000), commands.map(|command| proposal(None, command)))
+    apply(&mut shard, UnixMillis(START_TIME.0 + 60_000), commands.map(|command| proposal(None, command)))
         .assert_all_succeeded();
     shard
 }
@@ -164,7 +169,8 @@ pub(crate) struct ArchivedSample {
 pub(crate) fn archived_sample() -> ArchivedSample {
     let (mut shard, mut files, mut commands) = (base_shard(), FakeArchiveFiles::default(), Vec::new());
     let mut send = |shard: &mut Shard, now: u64, command: Command| {
-        apply(shard, LogTime(START_TIME.0 + now), [proposal(None, command.clone())]).assert_all_succeeded();
+        apply(shard, UnixMillis(START_TIME.0 + now), [proposal(None, command.clone())])
+            .assert_all_succeeded();
         commands.push(command);
     };
     sales_to_archive().into_iter().for_each(|command| send(&mut shard, 60_000, command));
@@ -208,7 +214,7 @@ fn sales_to_archive() -> Vec<Command> {
     };
     let details = ProductDetails { sku: Some(parse_valid("A-1")), ..Default::default() };
     let mut commands = vec![
-        ACTIVATE_RULES_2,
+        UPGRADE_STATE_MACHINE_TO_V2,
         Command::Subscribe(parse_valid("shop")),
         Command::SaveProduct(Box::new(SaveProduct { put: *put, details, paused: None })),
     ];
@@ -248,7 +254,7 @@ fn edit(number: u64) -> Command {
         reservation: reservation_id(number),
         quantity: Some(3),
         metadata: Some(MetadataPatch::Clear),
-        expires_at: Some(LogTime(START_TIME.0 + 900_000)),
+        expires_at: Some(UnixMillis(START_TIME.0 + 900_000)),
         charges: Some(Some(vec![ChargeLine { kind: ChargeKind::Shipping, amount: 95 }])),
         provider_limits: Some(AmountLimits { min: 50, max: 99_999_999, step: 1 }),
         ..EditReservation::default()
@@ -264,7 +270,7 @@ fn observed_payment(order: OrderId) -> ObservedPayment {
         status: parse_valid("needs_response"),
         reason: parse_valid("fraudulent"),
         amount: 250,
-        evidence_due_by: Some(LogTime(START_TIME.0 + 600_000_000)),
+        evidence_due_by: Some(UnixMillis(START_TIME.0 + 600_000_000)),
         created_at: START_TIME,
     };
     ObservedPayment { order, captured_amount: 300, refunds: vec![refund], disputes: vec![dispute] }
@@ -277,7 +283,7 @@ pub(crate) fn base_commands() -> Vec<Command> {
         put_sample_product("shoe.42", PaymentMode::External, START_TIME),
         put_sample_product("shoe.43", PaymentMode::External, START_TIME),
         put_sample_product("slot", PaymentMode::None, START_TIME),
-        put_sample_product("late", PaymentMode::External, LogTime(START_TIME.0 + 5_000_000)),
+        put_sample_product("late", PaymentMode::External, UnixMillis(START_TIME.0 + 5_000_000)),
         Command::Reserve(reserve("shoe.42", "alice", 1)),
         Command::Reserve(reserve("shoe.42", "bob", 2)),
         Command::Reserve(reserve("shoe.43", "alice", 3)),
@@ -302,7 +308,7 @@ fn reservation_id(number: u64) -> ReservationId {
     ReservationId::new(SHARD, START_TIME.0, number)
 }
 
-fn put_sample_product(product: &str, payment_mode: PaymentMode, opens_at: LogTime) -> Command {
+fn put_sample_product(product: &str, payment_mode: PaymentMode, opens_at: UnixMillis) -> Command {
     put_product(
         product,
         SaleTerms { max_per_buyer_in_group: Some(6), opens_at, payment_mode, ..sale_terms(20, 4) },

@@ -3,16 +3,16 @@
 use engine::waiting_lists::{
     JoinRequest, QueuePatch, QueueSettings, SaleMode, WaitingListCommand, WaitingListName,
 };
-use engine::{Command, LogDuration, LogTime, Proposal, Query, SaleTerms, Shard, ShardResponse};
+use engine::{Command, DurationMillis, Proposal, Query, SaleTerms, Shard, ShardResponse, UnixMillis};
 
 use crate::fixtures::{
-    ACTIVATE_RULES_2, INIT_SHARD, START_TIME, apply, draw_mode, parse_valid, put_product,
+    INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, draw_mode, parse_valid, put_product,
     put_product_with_waitlist, queue_settings, reserve_one_unit, sale_terms, set_mode, waiting_list_command,
 };
 use crate::sample::SHARD;
 
 /// When the queue opens and the draw closes.
-pub(crate) const OPENS_AT: LogTime = LogTime(START_TIME.0 + 60_000);
+pub(crate) const OPENS_AT: UnixMillis = UnixMillis(START_TIME.0 + 60_000);
 
 /// Returns the commands to apply at [`START_TIME`], and those to apply at [`OPENS_AT`]. They use every variant of
 /// [`WaitingListCommand`].
@@ -31,7 +31,7 @@ pub(crate) fn commands() -> [Vec<Command>; 2] {
     let patch = QueuePatch {
         max_active: Some(2),
         admit_per_minute: Some(Some(6_000)),
-        admission_duration: Some(LogDuration::from_secs(90)),
+        admission_duration: Some(DurationMillis::from_secs(90)),
         max_waiting: Some(100),
         paused: Some(false),
         message: Some(Some(parse_valid("Now"))),
@@ -89,7 +89,7 @@ pub(crate) fn shard() -> Shard {
     let [before, after] = commands();
     let mut shard = Shard::new(SHARD);
     for (now, commands) in
-        [(START_TIME, vec![INIT_SHARD, ACTIVATE_RULES_2]), (START_TIME, before), (OPENS_AT, after)]
+        [(START_TIME, vec![INIT_SHARD, UPGRADE_STATE_MACHINE_TO_V2]), (START_TIME, before), (OPENS_AT, after)]
     {
         apply(&mut shard, now, commands.into_iter().map(Proposal::new)).assert_all_succeeded();
     }

@@ -1,12 +1,12 @@
 //! Loading a corrupt, truncated, reordered or foreign snapshot returns an error or an identical state, and
 //! never panics.
 
-use engine::command::{ActivateRules, InitShard, Reserve};
+use engine::command::{InitShard, Reserve, UpgradeStateMachine};
 use engine::lists::{self, ListFilter, ShardLists};
 use engine::snapshot::Error;
 use engine::{
-    Batch, Command, INITIAL_RULES_VERSION, LogTime, PaymentMode, Proposal, Query, SaleTerms, Shard, ShardId,
-    ShardResponse, SnapshotLoader, codec,
+    Batch, Command, INITIAL_STATE_MACHINE_VERSION, PaymentMode, Proposal, Query, SaleTerms, Shard, ShardId,
+    ShardResponse, SnapshotLoader, UnixMillis, codec,
 };
 
 use crate::fixtures::{
@@ -217,20 +217,21 @@ fn wrong_shard_and_unknown_format_have_distinct_errors() {
 }
 
 #[test]
-fn loader_rejects_unsupported_rules_version() {
-    let mut shard = Shard::new(SHARD).with_max_rules(2);
+fn loader_rejects_unsupported_state_machine_version() {
+    let mut shard = Shard::new(SHARD).with_max_state_machine_version(2);
     let init = Command::InitShard(InitShard { secret: [7; 16] });
-    let commands = [init, Command::ActivateRules(ActivateRules { version: 2 })];
-    let batch = Batch { now: LogTime(1), rules_version: 1, proposals: commands.map(Proposal::new).into() };
-    assert_eq!(batch.activated_rules_version(), Some(2));
+    let commands = [init, Command::UpgradeStateMachine(UpgradeStateMachine { version: 2 })];
+    let batch =
+        Batch { now: UnixMillis(1), state_machine_version: 1, proposals: commands.map(Proposal::new).into() };
+    assert_eq!(batch.activated_state_machine_version(), Some(2));
     shard.apply(&batch, &mut Vec::new(), &mut Vec::new());
-    assert_eq!(shard.rules_version(), 2);
+    assert_eq!(shard.state_machine_version(), 2);
     let chunks = snapshot_chunks(&shard);
     assert_eq!(
-        SnapshotLoader::new(SHARD).with_max_rules(1).feed(&chunks[0]),
-        Err(Error::UnsupportedRulesVersion { found: 2, max_supported: 1 })
+        SnapshotLoader::new(SHARD).with_max_state_machine_version(1).feed(&chunks[0]),
+        Err(Error::UnsupportedStateMachineVersion { found: 2, max_supported: 1 })
     );
-    let mut loader = SnapshotLoader::new(SHARD).with_max_rules(2);
+    let mut loader = SnapshotLoader::new(SHARD).with_max_state_machine_version(2);
     chunks.iter().for_each(|chunk| loader.feed(chunk).expect("the loader supports rules version 2"));
     assert_eq!(loader.finish().expect("a fresh snapshot should load").state_hash(), shard.state_hash());
 }
@@ -241,8 +242,8 @@ fn snapshot_ignores_later_changes() {
     let snapshot = shard.snapshot();
     let (hash_before, sequence) = (shard.state_hash(), shard.event_sequence());
     let later = Batch {
-        now: LogTime(shard.now().0 + 10_000_000_000),
-        rules_version: INITIAL_RULES_VERSION,
+        now: UnixMillis(shard.now().0 + 10_000_000_000),
+        state_machine_version: INITIAL_STATE_MACHINE_VERSION,
         proposals: Vec::new(),
     };
     shard.apply(&later, &mut Vec::new(), &mut Vec::new());

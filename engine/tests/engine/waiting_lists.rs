@@ -14,30 +14,30 @@ use engine::waiting_lists::{
     WaitingListCommand, WaitingListName,
 };
 use engine::{
-    Batch, BuyerId, Command, Event, EventPayload, LogDuration, LogTime, Outcome, Proposal, Refusal,
-    SaleTerms, Shard, ShardId,
+    Batch, BuyerId, Command, DurationMillis, Event, EventPayload, Outcome, Proposal, Refusal, SaleTerms,
+    Shard, ShardId, UnixMillis,
 };
 
 use crate::fixtures::{
-    ACTIVATE_RULES_2, ApplyOutput, INIT_SHARD, START_TIME, adjustment_id, apply, draw_mode, parse_valid,
-    put_product, put_product_with_waitlist, queue_settings, reload_from_snapshot, reserve_one_unit,
-    sale_terms, set_mode, snapshot_contains, waiting_list_command,
+    ApplyOutput, INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, adjustment_id, apply, draw_mode,
+    parse_valid, put_product, put_product_with_waitlist, queue_settings, reload_from_snapshot,
+    reserve_one_unit, sale_terms, set_mode, snapshot_contains, waiting_list_command,
 };
 
 /// Enough buyers that any work for all of them takes several batches.
 #[expect(clippy::cast_possible_truncation, reason = "the budget is a few thousand")]
 const MANY_BUYERS: u32 = 3 * WAITING_LIST_STEPS_PER_BATCH as u32;
-const OPENS_AT: LogTime = LogTime(START_TIME.0 + 60_000);
+const OPENS_AT: UnixMillis = UnixMillis(START_TIME.0 + 60_000);
 
 struct TestShard {
     shard: Shard,
-    now: LogTime,
+    now: UnixMillis,
 }
 
 impl TestShard {
     fn new(commands: impl IntoIterator<Item = Command>) -> TestShard {
         let mut test_shard = TestShard { shard: Shard::new(ShardId(0)), now: START_TIME };
-        test_shard.execute([INIT_SHARD, ACTIVATE_RULES_2]);
+        test_shard.execute([INIT_SHARD, UPGRADE_STATE_MACHINE_TO_V2]);
         test_shard.execute(commands);
         test_shard
     }
@@ -53,7 +53,7 @@ impl TestShard {
         commands: impl IntoIterator<Item = Command>,
     ) -> ApplyOutput {
         // A batch's work budget grows with the time since the last batch. This delay gives the maximum.
-        self.now = self.now.after(LogDuration(20));
+        self.now = self.now.after(DurationMillis(20));
         let observe = |shard: &Shard| {
             (shard.state_hash(), shard.next_deadline(), shard.next_purge_time(), shard.waiting_list_tasks())
         };
@@ -264,7 +264,7 @@ fn frequent_batches_each_do_less_work() {
     test_shard
         .execute(join_commands(0..MANY_BUYERS, waitlist_request("x")).chain([restock("x", MANY_BUYERS)]));
     let offers = [1, 10].map(|elapsed| {
-        test_shard.now = test_shard.now.after(LogDuration(elapsed));
+        test_shard.now = test_shard.now.after(DurationMillis(elapsed));
         buyers_with_status(EntryStatus::Offered, &apply(&mut test_shard.shard, test_shard.now, []).events)
             .len()
     });
@@ -360,7 +360,7 @@ fn large_draw_is_allocated_in_parts_and_purged() {
     assert_eq!(buyers_with_status(EntryStatus::Lost, &events), ranked[1_500..]);
 
     // No winner pays, so the next in the ranking get offers.
-    test_shard.now = test_shard.now.after(LogDuration::from_secs(600));
+    test_shard.now = test_shard.now.after(DurationMillis::from_secs(600));
     assert_eq!(
         buyers_with_status(EntryStatus::Offered, &test_shard.apply_until_idle()),
         ranked[1_500..3_000]
@@ -421,9 +421,10 @@ fn full_list_refuses_only_new_buyers() {
     };
     for first in (0..WAITING_LIST_ENTRIES_MAX).step_by(ADMIT_BUYERS_MAX) {
         let proposals = vec![Proposal::new(admit((first..).take(ADMIT_BUYERS_MAX).map(buyer).collect()))];
-        test_shard
-            .shard
-            .apply_without_events(&Batch { now: START_TIME, rules_version: 2, proposals }, &mut Vec::new());
+        test_shard.shard.apply_without_events(
+            &Batch { now: START_TIME, state_machine_version: 2, proposals },
+            &mut Vec::new(),
+        );
     }
     let new_buyer_join =
         || join_commands(WAITING_LIST_ENTRIES_MAX..WAITING_LIST_ENTRIES_MAX + 1, queue_request("x"));

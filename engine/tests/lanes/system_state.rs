@@ -12,8 +12,8 @@ use engine::lanes::{LaneDemand, Rebalancer, available_units, home_lane, total_un
 use engine::{Command, Outcome, ProductId, Proposal, Refusal, SaleTerms, Shard, ShardId};
 
 use crate::fixtures::{
-    self, ACTIVATE_RULES_2, INIT_SHARD, START_TIME, cancel, parse_valid, put_product, reserve_one_unit,
-    sale_terms,
+    self, INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, cancel, parse_valid, put_product,
+    reserve_one_unit, sale_terms,
 };
 
 const PRODUCT: &str = "shoe";
@@ -107,12 +107,12 @@ impl SystemState {
     /// Creates the lanes and lets the coordinator share out the stock.
     pub(crate) fn new(scenario: Scenario) -> SystemState {
         let terms = SaleTerms { lane_count: scenario.lanes, ..sale_terms(scenario.stock, 100) };
-        let mut logs = vec![vec![INIT_SHARD, ACTIVATE_RULES_2, put_product(PRODUCT, terms)]];
+        let mut logs = vec![vec![INIT_SHARD, UPGRADE_STATE_MACHINE_TO_V2, put_product(PRODUCT, terms)]];
         let source = replay_log(0, &logs[0]).0.lane_terms(&product_id()).expect("lane 0 exists");
         logs.extend((1..scenario.lanes).map(|lane| {
             vec![
                 INIT_SHARD,
-                ACTIVATE_RULES_2,
+                UPGRADE_STATE_MACHINE_TO_V2,
                 Command::SyncLane(Box::new(SyncLane { lane, source_terms: source.clone() })),
             ]
         }));

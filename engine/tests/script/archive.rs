@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use engine::archive::{ArchivedOrder, RestoreOrder};
-use engine::{Command, LogTime, OrderId, Shard};
+use engine::{Command, OrderId, Shard, UnixMillis};
 
 use super::tokenizer::Tokenizer;
 use super::{id_names, print};
@@ -22,7 +22,7 @@ pub(crate) struct Archiver {
 impl Archiver {
     /// Plans the archive files for the products that were archived by the time `archived_by`. Returns one
     /// line of output per file.
-    pub(crate) fn plan(&mut self, shard: &Shard, archived_by: LogTime) -> Vec<String> {
+    pub(crate) fn plan(&mut self, shard: &Shard, archived_by: UnixMillis) -> Vec<String> {
         self.plan = shard.snapshot().into_archive_files(archived_by).collect();
         assert!(self.plan.is_empty() || shard.has_finished_sales(archived_by), "the node would not plan");
         let describe = |(number, orders): (u8, &Vec<ArchivedOrder>)| {

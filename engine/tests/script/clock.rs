@@ -1,13 +1,13 @@
 //! Time syntax: `12:00:00.000`, or `12:00:00+1d` for the next day.
 
-use engine::{LogDuration, LogTime};
+use engine::{DurationMillis, UnixMillis};
 
 /// Friday, 27 November 2026, midnight.
 const DAY_ZERO_MS: u64 = 1_795_737_600_000;
 const DAY_MS: u64 = 86_400_000;
 
 /// Parses a time of day.
-pub(crate) fn parse_time(text: &str) -> Option<LogTime> {
+pub(crate) fn parse_time(text: &str) -> Option<UnixMillis> {
     let (clock, days) = match text.split_once('+') {
         Some((clock, days)) => (clock, days.strip_suffix('d')?.parse::<u64>().ok()?),
         None => (text, 0),
@@ -18,7 +18,7 @@ pub(crate) fn parse_time(text: &str) -> Option<LogTime> {
         Some(seconds) => seconds_and_millis(seconds)?,
         None => (0, 0),
     };
-    Some(LogTime(DAY_ZERO_MS + days * DAY_MS + ((hours * 60 + minutes) * 60 + seconds) * 1_000 + millis))
+    Some(UnixMillis(DAY_ZERO_MS + days * DAY_MS + ((hours * 60 + minutes) * 60 + seconds) * 1_000 + millis))
 }
 
 fn seconds_and_millis(text: &str) -> Option<(u64, u64)> {
@@ -29,7 +29,7 @@ fn seconds_and_millis(text: &str) -> Option<(u64, u64)> {
 }
 
 /// Formats a time of day.
-pub(crate) fn format_time(LogTime(at): LogTime) -> String {
+pub(crate) fn format_time(UnixMillis(at): UnixMillis) -> String {
     let (days, millis) = (at.saturating_sub(DAY_ZERO_MS) / DAY_MS, at.saturating_sub(DAY_ZERO_MS) % DAY_MS);
     let (seconds, rest) = (millis / 1_000, millis % 1_000);
     let mut text = format!("{:02}:{:02}:{:02}", seconds / 3_600, seconds / 60 % 60, seconds % 60);
@@ -43,7 +43,7 @@ pub(crate) fn format_time(LogTime(at): LogTime) -> String {
 }
 
 /// Parses a duration such as `500ms`, `90s`, `10m`, `1h` or `2d`.
-pub(crate) fn parse_duration(text: &str) -> Option<LogDuration> {
+pub(crate) fn parse_duration(text: &str) -> Option<DurationMillis> {
     let digit_count = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let number = text[..digit_count].parse::<u64>().ok()?;
     let unit_ms = match &text[digit_count..] {
@@ -54,5 +54,5 @@ pub(crate) fn parse_duration(text: &str) -> Option<LogDuration> {
         "d" => DAY_MS,
         _ => return None,
     };
-    Some(LogDuration(number * unit_ms))
+    Some(DurationMillis(number * unit_ms))
 }

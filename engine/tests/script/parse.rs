@@ -1,15 +1,15 @@
 //! Parses the commands and queries of a script.
 
 use engine::command::{
-    AbandonCheckout, AbandonPayment, AcknowledgeEvents, ActivateRules, AdjustStock, Cancel, ChangeGroup,
-    ChangeStatus, ChangeStock, Checkout, Confirm, GroupChange, InitShard, NodeRegister, Pay, Purchase,
-    PutProduct, Refund, ReplayEvents, Reserve, ReturnUnits, SaveProduct, StatusChange, StockChange,
+    AbandonCheckout, AbandonPayment, AcknowledgeEvents, AdjustStock, Cancel, CasRegister, ChangeGroup,
+    ChangeStatus, ChangeStock, Checkout, Confirm, GroupChange, InitShard, Pay, Purchase, PutProduct, Refund,
+    ReplayEvents, Reserve, ReturnUnits, SaveProduct, StatusChange, StockChange, UpgradeStateMachine,
 };
 use engine::lane::{LaneTerms, LaneTransfer, LaneUsage, SyncLane};
 use engine::saga::{PaymentOptions, PaymentParams};
 use engine::{
-    BuyerId, Command, IdempotencyScope, LogTime, Metadata, OrderId, PaymentMode, ProductDetails, ProductId,
-    Proposal, Query, ReservationId, SaleTerms, Shard,
+    BuyerId, Command, IdempotencyScope, Metadata, OrderId, PaymentMode, ProductDetails, ProductId, Proposal,
+    Query, ReservationId, SaleTerms, Shard, UnixMillis,
 };
 
 use super::archive::Archiver;
@@ -22,16 +22,16 @@ pub(crate) struct ParsedCommand {
     pub(crate) proposal: Proposal,
     /// The idempotency scope, if any. The fingerprint is computed when the command is sent.
     pub(crate) scope: Option<IdempotencyScope>,
-    /// The batch's rules (state machine) version.
-    pub(crate) rules_version: u16,
+    /// The batch's state machine version.
+    pub(crate) state_machine_version: u16,
 }
 
-/// Parses a command with its idempotency key, deadline and rules version. A `put` lists only the changed
+/// Parses a command with its idempotency key, deadline and state machine version. A `put` lists only the changed
 /// fields, so it starts from the product in `shard`, or from a new product that opens at `now`.
 pub(crate) fn parse_request(
     line: &str,
     shard: &Shard,
-    now: LogTime,
+    now: UnixMillis,
     archiver: &mut Archiver,
 ) -> ParsedCommand {
     let mut words = Tokenizer::new(line);
@@ -46,16 +46,23 @@ pub(crate) fn parse_request(
     let options = words.options;
     let route = format!("{verb} {}", line.split(' ').nth(1).unwrap_or_default());
     let principal = options.principal.unwrap_or_else(|| "operator".into());
-    let proposal =
-        Proposal { command, key_fingerprint: None, not_after: options.not_after.unwrap_or(LogTime::NEVER) };
+    let proposal = Proposal {
+        command,
+        key_fingerprint: None,
+        not_after: options.not_after.unwrap_or(UnixMillis::NEVER),
+    };
     let scope = options.key.map(|key| IdempotencyScope { principal, route, key });
-    ParsedCommand { proposal, scope, rules_version: options.rules_version.unwrap_or(shard.rules_version()) }
+    ParsedCommand {
+        proposal,
+        scope,
+        state_machine_version: options.state_machine_version.unwrap_or(shard.state_machine_version()),
+    }
 }
 
-fn parse_command(verb: &str, words: &mut Tokenizer<'_>, shard: &Shard, now: LogTime) -> Command {
+fn parse_command(verb: &str, words: &mut Tokenizer<'_>, shard: &Shard, now: UnixMillis) -> Command {
     match verb {
         "init" => Command::InitShard(InitShard { secret: [words.parse("a number"); 16] }),
-        "activate" => Command::ActivateRules(ActivateRules { version: words.parse("a version") }),
+        "activate" => Command::UpgradeStateMachine(UpgradeStateMachine { version: words.parse("a version") }),
         "put" => parse_put_product(words, shard, now),
         "subscribe" => Command::Subscribe(words.parse("a consumer")),
         "unsubscribe" => Command::Unsubscribe(words.parse("a consumer")),
@@ -111,7 +118,7 @@ fn parse_command(verb: &str, words: &mut Tokenizer<'_>, shard: &Shard, now: LogT
         "set-register" => {
             let (version, text) = (words.parse("a version"), words.parse::<String>("a text"));
             let value = text.repeat(words.parse("a number of repetitions")).into_bytes();
-            Command::SetNodeRegister(Box::new(NodeRegister { version, value }))
+            Command::SetCasRegister(Box::new(CasRegister { version, value }))
         }
         "advance-cursor" => Command::AdvanceProviderCursor(words.parse("an account"), words.parse_time()),
         "confirm" => Command::Confirm(parse_confirm(words)),
@@ -122,7 +129,7 @@ fn parse_command(verb: &str, words: &mut Tokenizer<'_>, shard: &Shard, now: LogT
     }
 }
 
-fn parse_put_product(words: &mut Tokenizer<'_>, shard: &Shard, now: LogTime) -> Command {
+fn parse_put_product(words: &mut Tokenizer<'_>, shard: &Shard, now: UnixMillis) -> Command {
     let product = words.parse::<ProductId>("a product");
     let defaults = SaleTerms { price: usd(10_000), opens_at: now, ..sale_terms(10, 1) };
     let mut terms = shard.product(&product).map_or(defaults, |view| view.terms);

@@ -10,8 +10,8 @@ use engine::view::{
     RefundView, ReservationStatus, ReservationView, ReturnView,
 };
 use engine::{
-    Availability, ChargeLine, ConflictState, Event, EventPayload, InvalidField, LogTime, Money, PaymentMode,
-    PaymentTotals, ProductAudit, Refusal, SalesStats, ShardResponse, Stock, limits,
+    Availability, ChargeLine, ConflictState, Event, EventPayload, InvalidField, Money, PaymentMode,
+    PaymentTotals, ProductAudit, Refusal, SalesStats, ShardResponse, Stock, UnixMillis, limits,
 };
 
 use super::{clock, id_names, waiting_lists};
@@ -38,7 +38,7 @@ pub(crate) fn format_response(response: &ShardResponse) -> String {
         ShardResponse::EventSequence(sequence) => format!("event {sequence}"),
         ShardResponse::Return(view) => format_unit_return(view),
         ShardResponse::ArchiveGeneration(generation) => format!("generation {generation}"),
-        ShardResponse::NodeRegister(register) => {
+        ShardResponse::CasRegister(register) => {
             let start = String::from_utf8_lossy(&register.value[..register.value.len().min(8)]);
             format!("version {}, {} bytes, starts with '{start}'", register.version, register.value.len())
         }
@@ -186,7 +186,7 @@ pub(crate) fn format_task(task: &PaymentTask) -> String {
     let id = id_names::reservation_name(task.reservation);
     let mut text = format!("{id} try {} at {}: {step}", task.attempt, task.account);
     text.push_str(&format!(" (since {}", clock::format_time(task.step_started_at)));
-    if task.deadline != LogTime::NEVER {
+    if task.deadline != UnixMillis::NEVER {
         text.push_str(&format!(", due {}", clock::format_time(task.deadline)));
     }
     text + &format_optional(", pending event ", task.pending_event) + ")"

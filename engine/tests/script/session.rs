@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use engine::command::ReservationAttempt;
 use engine::{
-    Batch, Command, ConsumerName, Event, INITIAL_RULES_VERSION, IdempotencyFingerprint, LogTime, Outcome,
-    ProductId, Proposal, Query, Refusal, ReservationId, SalesStats, Shard, ShardResponse, Stock,
+    Batch, Command, ConsumerName, Event, INITIAL_STATE_MACHINE_VERSION, IdempotencyFingerprint, Outcome,
+    ProductId, Proposal, Query, Refusal, ReservationId, SalesStats, Shard, ShardResponse, Stock, UnixMillis,
 };
 
 use super::archive::{Archiver, lines_or_fallback};
@@ -20,7 +20,7 @@ use crate::fixtures::{
 /// A shard, its clock, and the stock and tasks last printed, so that only changes are shown.
 pub(crate) struct ScriptSession {
     shard: Shard,
-    now: LogTime,
+    now: UnixMillis,
     printed_stock: BTreeMap<ProductId, Stock>,
     printed_tasks: BTreeMap<ReservationId, Vec<String>>,
     /// The shard's events by sequence number. A real node keeps them outside the shard, as it does the order
@@ -47,7 +47,7 @@ impl ScriptSession {
             stats: BTreeMap::new(),
             reloads_before_each_step: false,
         };
-        session.apply(vec![Proposal::new(INIT_SHARD)], INITIAL_RULES_VERSION);
+        session.apply(vec![Proposal::new(INIT_SHARD)], INITIAL_STATE_MACHINE_VERSION);
         session
     }
 
@@ -71,7 +71,7 @@ impl ScriptSession {
                 let archived_by = words.next().map_or(self.now, |_| words.parse_time());
                 return self.archiver.plan(&self.shard, archived_by);
             }
-            "tick" => return self.apply(Vec::new(), INITIAL_RULES_VERSION),
+            "tick" => return self.apply(Vec::new(), INITIAL_STATE_MACHINE_VERSION),
             "snapshot" => {
                 self.reload();
                 return vec!["loaded, with the same hash".into()];
@@ -139,7 +139,7 @@ impl ScriptSession {
             "files" => self.archiver.describe(shard),
             "stats" => print::format_stats(&self.stats[&words.parse::<ProductId>("a product")]),
             "purge-time" => vec![shard.next_purge_time().map_or("none".into(), clock::format_time)],
-            "register" => vec![self.format_query_result(&Query::NodeRegister)],
+            "register" => vec![self.format_query_result(&Query::CasRegister)],
             "can-erase" => vec![self.format_query_result(&Query::CanErase(words.parse("a buyer")))],
             "find" => {
                 let is_found = snapshot_contains(shard, words.parse::<String>("a text").as_bytes());
@@ -179,8 +179,11 @@ impl ScriptSession {
             .iter()
             .map(|line| parse::parse_request(line, &self.shard, self.now, &mut self.archiver))
             .collect();
-        let rules =
-            requests.iter().map(|request| request.rules_version).max().unwrap_or(INITIAL_RULES_VERSION);
+        let rules = requests
+            .iter()
+            .map(|request| request.state_machine_version)
+            .max()
+            .unwrap_or(INITIAL_STATE_MACHINE_VERSION);
         let secret = self.shard.secret().copied().unwrap_or_default();
         let proposals = requests.into_iter().map(|ParsedCommand { mut proposal, scope, .. }| {
             proposal.key_fingerprint =
@@ -191,8 +194,8 @@ impl ScriptSession {
         self.apply(proposals, rules)
     }
 
-    fn apply(&mut self, proposals: Vec<Proposal>, rules_version: u16) -> Vec<String> {
-        let batch = Batch { now: self.now, rules_version, proposals };
+    fn apply(&mut self, proposals: Vec<Proposal>, state_machine_version: u16) -> Vec<String> {
+        let batch = Batch { now: self.now, state_machine_version, proposals };
         let answer = self.unlogged_response(&batch);
         let ApplyOutput { outcomes, events } = apply_batch(&mut self.shard, &batch);
         if let Some(answer) = answer {
@@ -227,7 +230,8 @@ impl ScriptSession {
         else {
             return None;
         };
-        let is_current = batch.now == self.shard.now() && batch.rules_version > INITIAL_RULES_VERSION;
+        let is_current =
+            batch.now == self.shard.now() && batch.state_machine_version > INITIAL_STATE_MACHINE_VERSION;
         self.shard.answer_without_log_entry(command).filter(|_| is_current)
     }
 

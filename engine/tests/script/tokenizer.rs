@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use engine::{AdjustmentId, LogDuration, LogTime, Money, OrderId, RefundId, ReservationId};
+use engine::{AdjustmentId, DurationMillis, Money, OrderId, RefundId, ReservationId, UnixMillis};
 
 use super::{clock, id_names};
 
@@ -11,8 +11,8 @@ use super::{clock, id_names};
 pub(crate) struct CommandOptions {
     pub(crate) principal: Option<String>,
     pub(crate) key: Option<String>,
-    pub(crate) not_after: Option<LogTime>,
-    pub(crate) rules_version: Option<u16>,
+    pub(crate) not_after: Option<UnixMillis>,
+    pub(crate) state_machine_version: Option<u16>,
 }
 
 /// A cursor over the words of one step. A quoted word may contain spaces.
@@ -47,11 +47,11 @@ impl<'a> Tokenizer<'a> {
         self.parse_with(expected, |word| word.parse().ok())
     }
 
-    pub(crate) fn parse_time(&mut self) -> LogTime {
+    pub(crate) fn parse_time(&mut self) -> UnixMillis {
         self.parse_with("a time like 12:00:00", clock::parse_time)
     }
 
-    pub(crate) fn parse_duration(&mut self) -> LogDuration {
+    pub(crate) fn parse_duration(&mut self) -> DurationMillis {
         self.parse_with("a duration like 10m", clock::parse_duration)
     }
 
@@ -88,7 +88,7 @@ impl<'a> Tokenizer<'a> {
         match word {
             "key" => self.options.key = Some(self.parse("a key")),
             "until" => self.options.not_after = Some(self.parse_time()),
-            "rules" => self.options.rules_version = Some(self.parse("a version")),
+            "rules" => self.options.state_machine_version = Some(self.parse("a version")),
             _ => self.panic_expected(&format!("a known option instead of '{word}'")),
         }
     }

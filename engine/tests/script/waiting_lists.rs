@@ -6,7 +6,7 @@ use engine::waiting_lists::{
     QueueView, SaleMode, WaitingListCommand, WaitingListConflict, WaitingListEvent, WaitingListName,
     WaitingListTask, WaitingListsView,
 };
-use engine::{BuyerId, LogDuration, LogTime, Query, Shard, limits};
+use engine::{BuyerId, DurationMillis, Query, Shard, UnixMillis, limits};
 
 use super::print::{format_optional, variant_to_words};
 use super::tokenizer::Tokenizer;
@@ -48,7 +48,7 @@ pub(crate) fn parse_command(verb: &str, words: &mut Tokenizer<'_>) -> Option<Wai
 fn parse_set_mode(words: &mut Tokenizer<'_>) -> WaitingListCommand {
     let (group, kind) = (words.parse("a group"), words.next());
     let (mut patch, mut force) = (QueuePatch::default(), false);
-    let (mut opens_at, mut closes_at, mut due_at, mut offer_duration) = (None, LogTime(0), None, None);
+    let (mut opens_at, mut closes_at, mut due_at, mut offer_duration) = (None, UnixMillis(0), None, None);
     while let Some(word) = words.next() {
         match word {
             "force" => force = true,
@@ -59,7 +59,7 @@ fn parse_set_mode(words: &mut Tokenizer<'_>) -> WaitingListCommand {
             _ => parse_queue_setting(word, words, &mut patch),
         }
     }
-    let (message, five_minutes) = (patch.message.flatten(), LogDuration::from_secs(300));
+    let (message, five_minutes) = (patch.message.flatten(), DurationMillis::from_secs(300));
     let mode = match kind {
         Some("open") => SaleMode::Open,
         Some("queue") => SaleMode::Queue(QueueSettings {

@@ -3,7 +3,7 @@
 
 use std::time::Instant;
 
-use engine::{LogTime, Refusal, SubmitError};
+use engine::{Refusal, SubmitError, UnixMillis};
 use futures_util::future::BoxFuture;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -75,7 +75,7 @@ pub enum ReplayFrom {
     /// The oldest retained event. A PostgreSQL sink backfills from the current state.
     Oldest,
     /// The first retained event that occurred at or after this time.
-    Time(LogTime),
+    Time(UnixMillis),
     /// The next new event, which skips the backlog.
     Now,
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use engine::view::AlarmCounts;
 use engine::waiting_lists::{DrawPhase, SaleModeKind, WaitingListsView};
-use engine::{GroupId, LogTime, ProductName, ProductStatus, SalesStats, Stock};
+use engine::{GroupId, ProductName, ProductStatus, SalesStats, Stock, UnixMillis};
 use futures_util::future::BoxFuture;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -31,7 +31,7 @@ pub struct LiveStats {
 /// The counts of attempts (reservation and purchase requests) on all nodes.
 #[derive(Clone, Debug)]
 pub struct ClusterAttemptCounts {
-    pub read_at: LogTime,
+    pub read_at: UnixMillis,
     /// Each node's counters by node id, or `None` if the node did not respond.
     pub nodes: BTreeMap<u64, Option<AttemptCounts>>,
 }
@@ -39,7 +39,7 @@ pub struct ClusterAttemptCounts {
 /// The reservation and purchase requests that one node has answered since it started.
 #[derive(Clone, Debug)]
 pub struct AttemptCounts {
-    pub started_at: LogTime,
+    pub started_at: UnixMillis,
     /// Requests per outcome. Outcomes that have not occurred are omitted.
     pub outcomes: BTreeMap<String, u64>,
     /// Requests per latency bucket, not cumulative.
@@ -49,7 +49,7 @@ pub struct AttemptCounts {
 /// The sum over a set of products and their groups.
 #[derive(Clone, Debug, Default)]
 pub struct SaleTotals {
-    pub read_at: LogTime,
+    pub read_at: UnixMillis,
     pub product_count: u64,
     pub stock: Stock,
     pub sales: SalesStats,

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use engine::waiting_lists::{BeaconRound, DrawView};
-use engine::{LogTime, Query, Refusal, ShardId, ShardResponse};
+use engine::{Query, Refusal, ShardId, ShardResponse, UnixMillis};
 use futures_util::future::BoxFuture;
 
 /// The operations on queues, waitlists and draws that need no consensus. Reservation requests never call this
@@ -18,7 +18,7 @@ pub trait WaitingListBackend: Send + Sync + 'static {
     ) -> BoxFuture<'_, Option<Result<ShardResponse, Refusal>>>;
 
     /// Returns the configured beacon's first round that is due at or after `time`.
-    fn beacon_round(&self, time: LogTime) -> BeaconRound;
+    fn beacon_round(&self, time: UnixMillis) -> BeaconRound;
 
     /// Returns whether the configured beacon is drand quicknet.
     fn is_default_beacon(&self) -> bool;

@@ -4,8 +4,8 @@ use std::str::FromStr;
 
 use engine::command::GroupChange;
 use engine::{
-    Currency, ImageUrl, LogDuration, LogTime, LongText, Metadata, Money, PaymentMode, ProductDetails,
-    ProductName, SaleTerms, Sku, limits,
+    Currency, DurationMillis, ImageUrl, LongText, Metadata, Money, PaymentMode, ProductDetails, ProductName,
+    SaleTerms, Sku, UnixMillis, limits,
 };
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -109,7 +109,7 @@ pub(crate) struct ValidatedProduct {
     buyer_can_edit: Option<bool>,
     require_charges: Option<bool>,
     waitlist: Option<bool>,
-    offer_duration: Option<Option<LogDuration>>,
+    offer_duration: Option<Option<DurationMillis>>,
 }
 
 impl ValidatedProduct {
@@ -227,7 +227,7 @@ impl ProductBody {
             buyer_can_edit: self.buyer_can_edit.map(Option::unwrap_or_default),
             require_charges: self.require_charges.map(Option::unwrap_or_default),
             waitlist: self.waitlist.map(Option::unwrap_or_default),
-            offer_duration: self.offer_seconds.map(|seconds| seconds.map(LogDuration::from_secs)),
+            offer_duration: self.offer_seconds.map(|seconds| seconds.map(DurationMillis::from_secs)),
         })
     }
 
@@ -309,10 +309,10 @@ fn parse_price(price: &PriceInput) -> Result<Money, Problem> {
     Ok(Money { amount: price.amount, currency })
 }
 
-fn parse_hold_duration(seconds: Option<u64>, payment: PaymentMode) -> Result<LogDuration, Problem> {
+fn parse_hold_duration(seconds: Option<u64>, payment: PaymentMode) -> Result<DurationMillis, Problem> {
     let seconds = seconds.unwrap_or(HOLD_SECONDS_DEFAULT);
     ProductBody::check_field("hold_seconds", (1..=payment.hold_duration_max().0 / 1_000).contains(&seconds))?;
-    Ok(LogDuration::from_secs(seconds))
+    Ok(DurationMillis::from_secs(seconds))
 }
 
 /// Parses the sale window. `opens_at` defaults to the epoch rather than the current time, so that the product
@@ -320,14 +320,14 @@ fn parse_hold_duration(seconds: Option<u64>, payment: PaymentMode) -> Result<Log
 fn parse_sale_window(
     opens_at: Option<&str>,
     closes_at: Option<&str>,
-) -> Result<(LogTime, Option<LogTime>), Problem> {
+) -> Result<(UnixMillis, Option<UnixMillis>), Problem> {
     let opens_at = parse_time("opens_at", opens_at)?.unwrap_or_default();
     let closes_at = parse_time("closes_at", closes_at)?;
     ProductBody::check_field("closes_at", closes_at.is_none_or(|closes_at| closes_at > opens_at))?;
     Ok((opens_at, closes_at))
 }
 
-fn parse_time(name: &str, text: Option<&str>) -> Result<Option<LogTime>, Problem> {
+fn parse_time(name: &str, text: Option<&str>) -> Result<Option<UnixMillis>, Problem> {
     let parse = |text| time::parse(text).ok_or_else(|| ProductBody::invalid_field(name));
     text.map(parse).transpose()
 }

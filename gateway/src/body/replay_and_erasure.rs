@@ -1,6 +1,6 @@
 //! The bodies of requests that replay events or erase a buyer.
 
-use engine::{BuyerId, LogTime};
+use engine::{BuyerId, UnixMillis};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
@@ -28,7 +28,7 @@ impl JsonBody for ReplayBody {
 
 impl ReplayBody {
     /// Rejects a future time: it is most likely a wrong time zone, and it would skip all undelivered events.
-    pub(crate) fn validate(self, now: LogTime) -> Result<ReplayFrom, Problem> {
+    pub(crate) fn validate(self, now: UnixMillis) -> Result<ReplayFrom, Problem> {
         match self.from.as_str() {
             "oldest" => Ok(ReplayFrom::Oldest),
             "now" => Ok(ReplayFrom::Now),

@@ -7,7 +7,7 @@ use engine::limits::{
     ADMIT_BUYERS_MAX, EXTERNAL_HOLD_DURATION_MAX, HOLD_DURATION_MAX, WAITING_LIST_ENTRIES_MAX,
 };
 use engine::waiting_lists::{BeaconRound, DrawSettings, QueuePatch, QueueSettings, SaleMode, SaleModeKind};
-use engine::{BuyerId, LogDuration, LogTime, OperatorMessage};
+use engine::{BuyerId, DurationMillis, OperatorMessage, UnixMillis};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
@@ -162,12 +162,12 @@ impl SaleModeBody {
     fn beacon_round(
         &self,
         waiting_lists: &dyn WaitingListBackend,
-        closes_at: LogTime,
+        closes_at: UnixMillis,
     ) -> Result<BeaconRound, Problem> {
         let seconds = self.draw_delay_seconds.unwrap_or(DRAW_DELAY_SECONDS_DEFAULT);
         let seconds_min = if waiting_lists.is_default_beacon() { PUBLIC_DRAW_DELAY_SECONDS_MIN } else { 1 };
         Self::check_field("draw_delay_seconds", (seconds_min..=DRAW_DELAY_SECONDS_MAX).contains(&seconds))?;
-        Ok(waiting_lists.beacon_round(closes_at.after(LogDuration::from_secs(seconds))))
+        Ok(waiting_lists.beacon_round(closes_at.after(DurationMillis::from_secs(seconds))))
     }
 }
 
@@ -237,7 +237,7 @@ impl JsonBody for AdmissionBody {
 
 impl AdmissionBody {
     /// Returns the buyers and the time at which their admissions expire.
-    pub(crate) fn validate(self) -> Result<(Vec<BuyerId>, Option<LogTime>), Problem> {
+    pub(crate) fn validate(self) -> Result<(Vec<BuyerId>, Option<UnixMillis>), Problem> {
         Self::check_field("buyer_ids", (1..=ADMIT_BUYERS_MAX).contains(&self.buyer_ids.len()))?;
         let parse = |(index, id): (usize, &String)| {
             id.parse().map_err(|_| Problem::invalid_field(&format!("buyer_ids[{index}]"), BuyerId::EXPECTED))
@@ -263,13 +263,13 @@ fn validate_admit_per_minute(rate: Option<u32>) -> Result<Option<u32>, Problem> 
     SaleModeBody::check_field("admit_per_minute", rate != Some(0)).map(|()| rate)
 }
 
-fn validate_admission_duration(seconds: Option<u64>) -> Result<LogDuration, Problem> {
+fn validate_admission_duration(seconds: Option<u64>) -> Result<DurationMillis, Problem> {
     validate_duration("admission_seconds", seconds.unwrap_or(ADMISSION_SECONDS_DEFAULT), HOLD_DURATION_MAX)
 }
 
-fn validate_duration(name: &str, seconds: u64, max: LogDuration) -> Result<LogDuration, Problem> {
+fn validate_duration(name: &str, seconds: u64, max: DurationMillis) -> Result<DurationMillis, Problem> {
     SaleModeBody::check_field(name, (1..=max.0 / 1_000).contains(&seconds))
-        .map(|()| LogDuration::from_secs(seconds))
+        .map(|()| DurationMillis::from_secs(seconds))
 }
 
 /// An empty string clears the message, like `null`.
@@ -277,6 +277,6 @@ fn parse_message(text: Option<&str>) -> Result<Option<OperatorMessage>, Problem>
     SaleModeBody::parse_optional_field("message", text.filter(|text| !text.is_empty()))
 }
 
-fn parse_time<F: JsonBody>(name: &str, text: Option<&str>) -> Result<Option<LogTime>, Problem> {
+fn parse_time<F: JsonBody>(name: &str, text: Option<&str>) -> Result<Option<UnixMillis>, Problem> {
     text.map(|text| time::parse(text).ok_or_else(|| F::invalid_field(name))).transpose()
 }

@@ -5,7 +5,7 @@
 //! Removing the token from the configuration revokes its sessions.
 
 use axum::http::{HeaderMap, HeaderName, header};
-use engine::LogTime;
+use engine::UnixMillis;
 use ring::hmac;
 use subtle::ConstantTimeEq;
 
@@ -29,7 +29,7 @@ pub(crate) struct SessionSigner {
 #[derive(Clone, Copy)]
 pub(crate) struct Session {
     pub(crate) role: Role,
-    pub(crate) expires_at: LogTime,
+    pub(crate) expires_at: UnixMillis,
 }
 
 /// A change to a cookie in the browser.
@@ -59,7 +59,8 @@ impl SessionSigner {
     /// Starts a session for `token`. The caller must have verified that the token has `role`. The returned
     /// cookies replace any session that the request has.
     pub(super) fn start(&self, role: Role, token: &str, headers: &HeaderMap) -> (Session, Vec<SetCookie>) {
-        let (key, expires_at) = (hmac_key_for_token(token), LogTime(time::now().0 + LIFETIME_SECS * 1_000));
+        let (key, expires_at) =
+            (hmac_key_for_token(token), UnixMillis(time::now().0 + LIFETIME_SECS * 1_000));
         let (name, value) = (self.cookie_name(&key), self.cookie_value(&key, expires_at));
         let mut cookies = self.deletion_cookies(headers);
         cookies.retain(|cookie| cookie.name != name);
@@ -84,7 +85,7 @@ impl SessionSigner {
         }
         self.keys.iter().find_map(|(role, key)| {
             let value = find_cookie(headers, &self.cookie_name(key))?;
-            let expires_at = LogTime(value.split_once('.')?.0.parse().ok()?);
+            let expires_at = UnixMillis(value.split_once('.')?.0.parse().ok()?);
             let is_authentic = self.cookie_value(key, expires_at).as_bytes().ct_eq(value.as_bytes());
             (bool::from(is_authentic) && time::now() < expires_at)
                 .then_some(Session { role: *role, expires_at })
@@ -98,7 +99,7 @@ impl SessionSigner {
         format!("{COOKIE_PREFIX}{}", &self.sign(key, "name")[..8])
     }
 
-    fn cookie_value(&self, key: &hmac::Key, expires_at: LogTime) -> String {
+    fn cookie_value(&self, key: &hmac::Key, expires_at: UnixMillis) -> String {
         let expiry = expires_at.0.to_string();
         format!("{expiry}.{}", self.sign(key, &expiry))
     }

@@ -5,8 +5,8 @@ use std::borrow::Cow;
 
 use engine::view::{OrderStatus, ReservationStatus};
 use engine::{
-    AmountLimits, ConflictState, InvalidField, LogTime, PaymentMode, ProductStatus, Refusal, ReservationId,
-    ShardResponse, limits,
+    AmountLimits, ConflictState, InvalidField, PaymentMode, ProductStatus, Refusal, ReservationId,
+    ShardResponse, UnixMillis, limits,
 };
 
 use super::code::ErrorCode;
@@ -117,7 +117,7 @@ fn too_many_idempotency_keys() -> Problem {
     .with_retry_after(TOO_MANY_KEYS_RETRY_AFTER_SECS)
 }
 
-fn sale_not_started(opens_at: LogTime, now: LogTime) -> Problem {
+fn sale_not_started(opens_at: UnixMillis, now: UnixMillis) -> Problem {
     let retry_after_secs = opens_at.since(now).0.div_ceil(1_000).max(1);
     Problem::new(ErrorCode::SaleNotStarted, format!("the sale opens at {}", Timestamp(opens_at)))
         .with_extension(ProblemExtension::OpensAt(opens_at))
@@ -318,7 +318,9 @@ fn invalid_field_problem(field: InvalidField) -> Problem {
         InvalidField::Sequence => {
             Problem::invalid_field("sequence", "the sequence number of an existing event")
         }
-        InvalidField::Rules => Problem::invalid_field("rules", "a version that every replica supports"),
+        InvalidField::StateMachineVersion => {
+            Problem::invalid_field("rules", "a version that every replica supports")
+        }
         InvalidField::PaymentMethod => Problem::invalid_field(
             "payment_method",
             "the payment provider's payment method ID for the card, or null with `confirmation_token`, \
@@ -354,7 +356,7 @@ fn invalid_field_problem(field: InvalidField) -> Problem {
             Problem::invalid_field("buyer", "the id of a buyer, not the placeholder `[erased]`")
         }
         InvalidField::Erasures => Problem::invalid_field("buyer", "one of at most 10000000 erased buyers"),
-        InvalidField::NodeRegister => Problem::invalid_field("nodes", "a cluster layout of at most 256 KiB"),
+        InvalidField::CasRegister => Problem::invalid_field("nodes", "a cluster layout of at most 256 KiB"),
         InvalidField::WaitingList(field) => waiting_lists::invalid_field_problem(field),
     }
 }
@@ -407,7 +409,7 @@ mod tests {
     #[test]
     fn retry_after_rounds_up_until_opening() {
         let retry_after_header = |opens_at, now| {
-            let problem = sale_not_started(LogTime(opens_at), LogTime(now));
+            let problem = sale_not_started(UnixMillis(opens_at), UnixMillis(now));
             let response = axum::response::IntoResponse::into_response(problem);
             response.headers()["retry-after"].to_str().map(str::to_owned).ok()
         };

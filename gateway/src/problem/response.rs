@@ -8,7 +8,7 @@ use axum::body::Body;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use engine::{LogTime, ReservationId};
+use engine::{ReservationId, UnixMillis};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use super::code::ErrorCode;
@@ -53,7 +53,7 @@ thread_local! {
 #[derive(Clone, Debug)]
 pub(crate) enum ProblemExtension {
     None,
-    OpensAt(LogTime),
+    OpensAt(UnixMillis),
     /// The per-buyer limit and the active reservations that count towards it.
     BuyerLimit {
         limit: u32,

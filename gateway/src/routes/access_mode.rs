@@ -84,7 +84,7 @@ async fn set_access_mode<P: BackendServices>(
     mut call: ApiRequest,
 ) -> Result<Response, Problem> {
     let (mode, force) = call.parse_body::<SaleModeBody>().await?.validate(context.backend.waiting_lists())?;
-    submit_access_command(
+    submit_waiting_list_command(
         &context,
         &group,
         call,
@@ -99,7 +99,8 @@ async fn update_queue<P: BackendServices>(
     mut call: ApiRequest,
 ) -> Result<Response, Problem> {
     let patch = call.parse_body::<QueuePatchBody>().await?.validate()?;
-    submit_access_command(&context, &group, call, WaitingListCommand::ChangeQueue(group.clone(), patch)).await
+    submit_waiting_list_command(&context, &group, call, WaitingListCommand::ChangeQueue(group.clone(), patch))
+        .await
 }
 
 async fn admit_buyers<P: BackendServices>(
@@ -111,7 +112,7 @@ async fn admit_buyers<P: BackendServices>(
         call.raise_body_limit(ADMISSIONS_BODY_BYTES_MAX);
     }
     let (buyers, expires_at) = call.parse_body::<AdmissionBody>().await?.validate()?;
-    submit_access_command(
+    submit_waiting_list_command(
         &context,
         &group,
         call,
@@ -129,7 +130,7 @@ async fn remove_buyer<P: BackendServices>(
     waiting_list_entries::remove_entry(&context, WaitingListName::Queue(group), buyer, call.deadline).await
 }
 
-async fn submit_access_command<P: BackendServices>(
+async fn submit_waiting_list_command<P: BackendServices>(
     context: &HandlerContext<P>,
     group: &GroupId,
     call: ApiRequest,

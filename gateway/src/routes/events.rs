@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::{Event, LogTime, ShardId};
+use engine::{Event, ShardId, UnixMillis};
 use futures_util::future::try_join_all;
 
 use super::route_table::{RouteCategory, RouteTable};
@@ -89,13 +89,13 @@ struct ShardScan {
     matches: Vec<Event>,
     /// Sequence number and time of the last event that was examined, whether or not it matched.
     last_sequence: u64,
-    last_time: LogTime,
+    last_time: UnixMillis,
     has_reached_end: bool,
 }
 
 impl ShardScan {
     fn new((shard, position): (ShardId, EventPosition)) -> ShardScan {
-        let (matches, last_time) = (Vec::new(), LogTime(0));
+        let (matches, last_time) = (Vec::new(), UnixMillis(0));
         ShardScan { shard, position, matches, last_sequence: 0, last_time, has_reached_end: false }
     }
 
@@ -123,7 +123,7 @@ impl ShardScan {
 
 /// Returns the key that orders the feed. Timestamps never decrease within a shard, so it preserves each
 /// shard's order.
-fn feed_sort_key(shard: ShardId, event: &Event) -> (LogTime, ShardId, u64) {
+fn feed_sort_key(shard: ShardId, event: &Event) -> (UnixMillis, ShardId, u64) {
     (event.occurred_at, shard, event.sequence)
 }
 

@@ -11,7 +11,7 @@ use utoipa::{PartialSchema, ToSchema};
 use super::ReservationJson;
 use crate::openapi;
 use crate::problem::{Problem, ProblemStyle};
-use crate::stream_ticket::{ResponseAudience, StreamUrlKeys};
+use crate::stream_ticket::{ResponseAudience, StreamTicketKeys};
 
 /// The results of a batch.
 #[derive(Serialize, ToSchema)]
@@ -30,7 +30,7 @@ pub(crate) struct GrantedReservation {
 pub(crate) struct AttemptResultJson<'a> {
     pub(crate) result: Result<GrantedReservation, Problem>,
     pub(crate) problem_style: ProblemStyle,
-    pub(crate) ticket_keys: &'a StreamUrlKeys,
+    pub(crate) ticket_keys: &'a StreamTicketKeys,
 }
 
 impl Serialize for AttemptResultJson<'_> {

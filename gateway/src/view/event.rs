@@ -3,7 +3,7 @@
 use std::str::FromStr;
 
 use engine::waiting_lists::{EntryStatus, WaitingListEvent, WaitingListName};
-use engine::{Event, EventPayload, LogTime, ShardId};
+use engine::{Event, EventPayload, ShardId, UnixMillis};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -150,7 +150,7 @@ struct WebhookDeliveryJson<'a> {
 
 /// Serializes a webhook body with `events` of `shard`, oldest first. `missed` is the number of earlier events
 /// that the receiver will never get.
-pub fn webhook_body(shard: ShardId, events: &[&Event], missed: u64, timestamp: LogTime) -> Vec<u8> {
+pub fn webhook_body(shard: ShardId, events: &[&Event], missed: u64, timestamp: UnixMillis) -> Vec<u8> {
     let data = events.iter().filter_map(|event| EventJson::new(shard, event)).collect();
     let delivery = WebhookDeliveryJson { kind: "events", timestamp: Timestamp(timestamp), missed, data };
     serde_json::to_vec(&delivery).expect("events always serialize to JSON")

@@ -1,7 +1,7 @@
 //! Products, their stock and changes to them in JSON.
 
 use engine::view::{Adjustment, ProductView};
-use engine::{AdjustmentId, Currency, LogTime, PaymentMode, ProductStatus, Stock};
+use engine::{AdjustmentId, Currency, PaymentMode, ProductStatus, Stock, UnixMillis};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -118,8 +118,8 @@ impl<'a> ProductJson<'a> {
 
 /// Maps the epoch, which stands for an omitted `opens_at`, back to null. A client can then `PUT` the response
 /// without changing the product.
-pub(super) fn optional_opens_at(time: LogTime) -> Option<Timestamp> {
-    (time != LogTime::default()).then_some(Timestamp(time))
+pub(super) fn optional_opens_at(time: UnixMillis) -> Option<Timestamp> {
+    (time != UnixMillis::default()).then_some(Timestamp(time))
 }
 
 /// A product's stock levels. `available + held + sold` always equals `total`.

@@ -1,7 +1,7 @@
 //! The operator routes that set a product group's access mode (open, queue or draw) and manage its queue.
 
 use axum::http::Method;
-use engine::LogTime;
+use engine::UnixMillis;
 use serde_json::{Value, json};
 
 use crate::client::TestRequest;
@@ -33,7 +33,7 @@ pub(crate) fn one_slot_queue_settings() -> Value {
 
 /// Returns the backend's time `seconds` from now, in the API's format.
 pub(crate) fn timestamp_after_secs(shop: &GatewayFixture, seconds: u64) -> String {
-    let LogTime(now_ms) = shop.backend.now();
+    let UnixMillis(now_ms) = shop.backend.now();
     let time = std::time::UNIX_EPOCH + std::time::Duration::from_millis(now_ms + seconds * 1_000);
     humantime::format_rfc3339_millis(time).to_string()
 }

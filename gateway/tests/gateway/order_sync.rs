@@ -1,7 +1,7 @@
 //! Syncing an order (reading its state from the payment provider), and how the API shows refunds, disputes
 //! and captures that were made at the provider.
 
-use engine::LogTime;
+use engine::UnixMillis;
 use engine::saga::{ObservedPayment, ObservedRefund, ProviderResult};
 use engine::view::{Dispute, RefundStatus};
 use serde_json::{Value, json};
@@ -47,8 +47,8 @@ fn dispute(status: &str) -> Dispute {
         status: status.parse().expect("valid status"),
         reason: "fraudulent".parse().expect("valid reason"),
         amount: 99_900,
-        evidence_due_by: Some(LogTime(1_763_942_400_000)),
-        created_at: LogTime(1_763_856_000_000),
+        evidence_due_by: Some(UnixMillis(1_763_942_400_000)),
+        created_at: UnixMillis(1_763_856_000_000),
     }
 }
 

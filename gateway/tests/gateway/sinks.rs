@@ -1,6 +1,6 @@
 //! The status of webhooks and sinks (PostgreSQL or Kafka), and replaying events to them.
 
-use engine::LogTime;
+use engine::UnixMillis;
 use gateway::backend_api::{ReplayFrom, SubmitError};
 use serde_json::json;
 
@@ -32,7 +32,7 @@ async fn admin_replays_from_a_position() {
     for (from, expected) in [
         ("oldest", ReplayFrom::Oldest),
         ("now", ReplayFrom::Now),
-        ("1970-01-01T01:00:02+01:00", ReplayFrom::Time(LogTime(2_000))),
+        ("1970-01-01T01:00:02+01:00", ReplayFrom::Time(UnixMillis(2_000))),
     ] {
         let body = replay_request(&shop, "reports", from).token(ADMIN_TOKEN).await.assert_status(202);
         assert_eq!(body, json!({ "name": "reports", "events": 47 }));

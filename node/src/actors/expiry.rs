@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use actix::{Actor, AsyncContext, Context, StreamHandler};
-use engine::{LogDuration, LogTime};
+use engine::{DurationMillis, UnixMillis};
 use futures_util::stream;
 use tokio::sync::watch;
 
@@ -19,7 +19,7 @@ use crate::shard::message::{ShardMessage, TimerDeadlines};
 
 /// Maximum time without a batch while a deadline is pending. A new leader's clock never starts before the
 /// newest batch's timestamp, so this bounds how far a failover or restart can set the clock back.
-const BATCH_INTERVAL_MAX: LogDuration = LogDuration(1_000);
+const BATCH_INTERVAL_MAX: DurationMillis = DurationMillis(1_000);
 /// Minimum time between two requests for a batch, so that deadlines that are close together share a batch.
 const REQUEST_INTERVAL_MS: u64 = 10;
 
@@ -29,7 +29,7 @@ pub struct ExpiryDecision {
     /// Whether to send [`Message::AdvanceTime`] to the shard.
     pub should_advance_time: bool,
     /// When to poll again.
-    pub poll_after: LogDuration,
+    pub poll_after: DurationMillis,
 }
 
 /// The expiry actor's decisions, without clocks or I/O.
@@ -42,14 +42,19 @@ pub struct ExpiryCore {
 impl ExpiryCore {
     /// Decides whether log time must advance to `now`. The leader may lose the requested batch, so the
     /// request is repeated until `deadlines` shows that it was applied.
-    pub fn poll(&mut self, reading: ClockReading, now: LogTime, deadlines: TimerDeadlines) -> ExpiryDecision {
+    pub fn poll(
+        &mut self,
+        reading: ClockReading,
+        now: UnixMillis,
+        deadlines: TimerDeadlines,
+    ) -> ExpiryDecision {
         let due_at = deadlines.next.min(deadlines.applied_time.after(BATCH_INTERVAL_MAX));
         let wait_ms = due_at.since(now).0.max(self.next_request_ms.saturating_sub(reading.boot_ms));
         if wait_ms > 0 {
-            return ExpiryDecision { should_advance_time: false, poll_after: LogDuration(wait_ms) };
+            return ExpiryDecision { should_advance_time: false, poll_after: DurationMillis(wait_ms) };
         }
         self.next_request_ms = reading.boot_ms + REQUEST_INTERVAL_MS;
-        ExpiryDecision { should_advance_time: true, poll_after: LogDuration(REQUEST_INTERVAL_MS) }
+        ExpiryDecision { should_advance_time: true, poll_after: DurationMillis(REQUEST_INTERVAL_MS) }
     }
 }
 
@@ -124,7 +129,7 @@ mod tests {
     use super::*;
 
     fn deadlines(next: u64, applied_time: u64) -> TimerDeadlines {
-        TimerDeadlines { next: LogTime(next), applied_time: LogTime(applied_time) }
+        TimerDeadlines { next: UnixMillis(next), applied_time: UnixMillis(applied_time) }
     }
 
     #[test]
@@ -132,7 +137,7 @@ mod tests {
         let mut core = ExpiryCore::default();
         let mut poll = |now, deadlines| {
             let reading = ClockReading { boot_ms: now, wall_ms: 0, boot_us: 0 };
-            let decision = core.poll(reading, LogTime(now), deadlines);
+            let decision = core.poll(reading, UnixMillis(now), deadlines);
             (decision.should_advance_time, decision.poll_after.0)
         };
         assert_eq!(poll(100, deadlines(1_500, 0)), (false, 900), "the batch interval ends first");

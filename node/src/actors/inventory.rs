@@ -216,7 +216,7 @@ impl InventoryActor {
         self.actions = actions;
         self.start_fast_ticks(ctx, reading);
         self.deps.stats.set_event_sequence(self.core.engine().event_sequence());
-        self.deps.stats.set_active_rules_version(self.core.engine().rules_version());
+        self.deps.stats.set_active_state_machine_version(self.core.engine().state_machine_version());
         self.deps.stats.set_backlog(self.core.backlog());
         self.deps.stats.set_alarms(self.core.engine().alarms());
         self.deps.stats.set_clock_spread(self.core.clock_spread());

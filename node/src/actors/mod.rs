@@ -8,7 +8,7 @@ pub mod payment_saga;
 use std::time::Duration;
 
 use actix::{Actor, AsyncContext, Context, SpawnHandle};
-use engine::LogDuration;
+use engine::DurationMillis;
 use raft::process::abort_on_panic;
 use tokio::time::Instant;
 
@@ -30,7 +30,7 @@ impl ActorTimer {
     fn fire_within<A: Actor<Context = Context<A>>>(
         &mut self,
         ctx: &mut Context<A>,
-        delay: LogDuration,
+        delay: DurationMillis,
         on_timer: fn(&mut A, &mut Context<A>),
     ) {
         let delay = Duration::from_millis(delay.0).min(TIMER_DELAY_MAX);

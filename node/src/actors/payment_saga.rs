@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use actix::{Actor, AsyncContext, Context, StreamHandler};
 use engine::saga::SagaTasks;
-use engine::{LogTime, ShardId};
+use engine::{ShardId, UnixMillis};
 use futures_util::{StreamExt, stream};
 use payment::Provider;
 use payment::client::CallOutcome;
@@ -34,7 +34,7 @@ const COMPLETIONS_MAX: usize = 1_024;
 
 /// Returns this node's estimate of a shard's log time (the clock that timestamps its log entries). Used only
 /// to measure delays and deadlines.
-pub type ShardClock = Arc<dyn Fn(ShardId) -> LogTime + Send + Sync>;
+pub type ShardClock = Arc<dyn Fn(ShardId) -> UnixMillis + Send + Sync>;
 
 pub struct SagaDeps<J> {
     pub task_queue: Arc<PaymentTaskQueue>,
@@ -59,7 +59,7 @@ pub struct SagaStats {
     /// Number of succeeded refunds that are still polled, because the buyer's bank can still reject them.
     pub refund_rechecks: usize,
     /// Shard and start time of the oldest task in each payment phase. Phases without tasks have no entry.
-    oldest_tasks: BTreeMap<PaymentPhase, (ShardId, LogTime)>,
+    oldest_tasks: BTreeMap<PaymentPhase, (ShardId, UnixMillis)>,
 }
 
 /// Handle to the actor. It owns the actor and all of its calls and reports until [`SagaHandle::shutdown`].
@@ -236,9 +236,9 @@ impl<J: ReportWriter> SagaActor<J> {
     }
 
     /// Converts a deadline in log time to an estimated local instant, or `None` if there is no deadline.
-    fn local_deadline(&self, id: OperationId, deadline: LogTime) -> Option<Instant> {
+    fn local_deadline(&self, id: OperationId, deadline: UnixMillis) -> Option<Instant> {
         let remaining = Duration::from_millis(deadline.since((self.deps.clock)(id.shard())).0);
-        Instant::now().checked_add(remaining).filter(|_| deadline != LogTime::NEVER)
+        Instant::now().checked_add(remaining).filter(|_| deadline != UnixMillis::NEVER)
     }
 }
 

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use engine::archive::{ArchiveFileId, ArchiveOrders, ArchivedOrder};
-use engine::{Command, CommandResult, LogTime};
+use engine::{Command, CommandResult, UnixMillis};
 use futures_util::future::{OptionFuture, join};
 use raft::blocking;
 use tokio::sync::Mutex;
@@ -76,7 +76,7 @@ impl Archiver<'_> {
                     continue;
                 }
                 let after_ms = u64::try_from(archive_after.as_millis()).unwrap_or(u64::MAX);
-                let archived_by = LogTime(now.0.saturating_sub(after_ms));
+                let archived_by = UnixMillis(now.0.saturating_sub(after_ms));
                 let is_due = replica.inbox.inspect(move |core| core.engine().has_finished_sales(archived_by));
                 *interval = if is_due.await == Some(true) {
                     let result = replica
@@ -101,8 +101,8 @@ impl Archiver<'_> {
     async fn archive_finished_sales(
         &self,
         replica: &Replica,
-        now: LogTime,
-        archived_by: LogTime,
+        now: UnixMillis,
+        archived_by: UnixMillis,
     ) -> io::Result<()> {
         advance_log_time_to(replica, now).await;
         let Some(state) = replica.inbox.inspect(|core| core.engine().snapshot()).await else { return Ok(()) };
@@ -231,15 +231,15 @@ impl Archiver<'_> {
 
 /// Returns the shard's log time if this node leads it and its state machine version (rules) supports
 /// archiving.
-fn log_time_if_leader(replica: &Replica) -> Option<LogTime> {
+fn log_time_if_leader(replica: &Replica) -> Option<UnixMillis> {
     let now = replica.leader_info.borrow().as_ref()?.clock.now(ClockReading::now());
-    (replica.stats.active_rules_version() > engine::INITIAL_RULES_VERSION).then_some(now)
+    (replica.stats.active_state_machine_version() > engine::INITIAL_STATE_MACHINE_VERSION).then_some(now)
 }
 
 /// Requests batches until the shard's log time has reached `now`, or for at most [`COMMAND_TIMEOUT`]. Old
 /// reservations and idempotency records keep their orders in memory, and are purged only when a batch is
 /// applied.
-async fn advance_log_time_to(replica: &Replica, now: LogTime) {
+async fn advance_log_time_to(replica: &Replica, now: UnixMillis) {
     let deadline = Instant::now() + COMMAND_TIMEOUT;
     while Instant::now() < deadline
         && replica.inbox.inspect(move |core| core.engine().now() < now).await == Some(true)

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::archive::ArchiveFileId;
-use engine::{INITIAL_RULES_VERSION, ProductId, ShardId, codec};
+use engine::{INITIAL_STATE_MACHINE_VERSION, ProductId, ShardId, codec};
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use raft::peer::{self, PeerPool, Refusal};
@@ -38,7 +38,7 @@ enum ArchiveRequest {
     /// Verifies the files of one product, or of all products if `None`. The response is an `Option<DamageReport>`.
     Audit(Option<ProductId>),
     /// The response is the replica's active state machine version (rules), a `u16`.
-    ActiveRules,
+    StateMachineVersion,
 }
 
 /// The files in the manifest that a replica lacks or found damaged.
@@ -66,7 +66,9 @@ impl Archive {
             ArchiveRequest::Audit(product) => {
                 Ok(codec::encode(&self.audit(replica, product.as_ref()).await.ok_or(Refusal::Stopping)?))
             }
-            ArchiveRequest::ActiveRules => Ok(codec::encode(&replica.stats.active_rules_version())),
+            ArchiveRequest::StateMachineVersion => {
+                Ok(codec::encode(&replica.stats.active_state_machine_version()))
+            }
         };
         response.map(Bytes::from).map_err(Refusal::failed)
     }
@@ -200,7 +202,7 @@ pub(super) async fn fetch_file(
 
 /// Returns whether the shard's leader is known to run the initial state machine version (rules), which has no
 /// archive.
-pub(super) async fn leader_has_initial_rules(
+pub(super) async fn leader_runs_initial_state_machine(
     slot: &ReplicaSlot,
     own_id: NodeId,
     peers: &PeerPool,
@@ -209,13 +211,21 @@ pub(super) async fn leader_has_initial_rules(
     let leader = *slot.leader.borrow();
     let Some(leader) = leader else { return false };
     if leader == own_id {
-        return slot.stats.active_rules_version() == INITIAL_RULES_VERSION;
+        return slot.stats.active_state_machine_version() == INITIAL_STATE_MACHINE_VERSION;
     }
     match peers
-        .call(leader, slot.shard.0, call::ARCHIVE, encode_request(&ArchiveRequest::ActiveRules), deadline)
+        .call(
+            leader,
+            slot.shard.0,
+            call::ARCHIVE,
+            encode_request(&ArchiveRequest::StateMachineVersion),
+            deadline,
+        )
         .await
     {
-        Ok(response) => codec::decode::<u16>(&response).is_ok_and(|rules| rules == INITIAL_RULES_VERSION),
+        Ok(response) => {
+            codec::decode::<u16>(&response).is_ok_and(|rules| rules == INITIAL_STATE_MACHINE_VERSION)
+        }
         Err(error) => matches!(error, peer::Error::Refused { refusal: Refusal::UnknownCallKind, .. }),
     }
 }

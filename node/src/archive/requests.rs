@@ -206,9 +206,9 @@ impl Node {
         // While this replica has the initial state machine version (rules), ask the leader for its version
         // first. A leader of the previous release cannot decode the query below. If the leader has a newer
         // version, this replica is only behind, so wait for it.
-        while self.has_initial_rules(shard) {
+        while self.runs_initial_state_machine(shard) {
             let slot = self.replicas.slot(shard).ok_or(SubmitError::Unavailable)?;
-            if calls::leader_has_initial_rules(slot, self.config.node, &self.peers, deadline).await {
+            if calls::leader_runs_initial_state_machine(slot, self.config.node, &self.peers, deadline).await {
                 return Ok(0);
             }
             if Instant::now() >= deadline {

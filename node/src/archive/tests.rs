@@ -1,8 +1,8 @@
 use engine::archive::{ArchiveOrders, RestoreOrder};
-use engine::command::{ActivateRules, InitShard, PutProduct, Reserve};
+use engine::command::{InitShard, PutProduct, Reserve, UpgradeStateMachine};
 use engine::{
-    Batch, Command, LogDuration, LogTime, MAX_RULES_VERSION, Money, OrderId, PaymentMode, ProductId,
-    Proposal, ReservationId, SaleTerms, Shard,
+    Batch, Command, DurationMillis, MAX_STATE_MACHINE_VERSION, Money, OrderId, PaymentMode, ProductId,
+    Proposal, ReservationId, SaleTerms, Shard, UnixMillis,
 };
 use raft::disk::RealDisk;
 
@@ -11,7 +11,7 @@ use super::*;
 
 const SHARD: ShardId = ShardId(0);
 const ENTRY_BUILDER: IndexEntryBuilder = IndexEntryBuilder { shard: SHARD, secret: [7; 16] };
-const TWO_DAYS: LogTime = LogTime(48 * 3_600_000);
+const TWO_DAYS: UnixMillis = UnixMillis(48 * 3_600_000);
 
 /// A shard with one archive file, which holds one order for each of `buyer-0` to `buyer-2`.
 struct Fixture {
@@ -30,8 +30,8 @@ impl Fixture {
             stock: 10,
             max_per_buyer: 1,
             max_per_buyer_in_group: None,
-            hold_duration: LogDuration::from_secs(600),
-            opens_at: LogTime(0),
+            hold_duration: DurationMillis::from_secs(600),
+            opens_at: UnixMillis(0),
             closes_at: None,
             payment_mode: PaymentMode::None,
             lane_count: 1,
@@ -50,13 +50,13 @@ impl Fixture {
         };
         let setup = [
             Command::InitShard(InitShard { secret: ENTRY_BUILDER.secret }),
-            Command::ActivateRules(ActivateRules { version: MAX_RULES_VERSION }),
+            Command::UpgradeStateMachine(UpgradeStateMachine { version: MAX_STATE_MACHINE_VERSION }),
             Command::PutProduct(Box::new(PutProduct { product: product.clone(), terms, if_revision: None })),
         ];
         setup
             .into_iter()
             .chain((0..3).map(reserve))
-            .for_each(|command| apply(&mut shard, LogTime(1), command));
+            .for_each(|command| apply(&mut shard, UnixMillis(1), command));
         apply(&mut shard, TWO_DAYS, Command::ArchiveProduct(product));
         let orders = shard.snapshot().into_archive_files(TWO_DAYS).next().expect("the orders are settled");
         let bytes = format::encode(orders.iter().map(Some));
@@ -70,10 +70,10 @@ impl Fixture {
     }
 }
 
-fn apply(shard: &mut Shard, now: LogTime, command: Command) {
+fn apply(shard: &mut Shard, now: UnixMillis, command: Command) {
     let proposals = vec![Proposal { command, key_fingerprint: None, not_after: now }];
     shard.apply_without_events(
-        &Batch { now, rules_version: shard.rules_version(), proposals },
+        &Batch { now, state_machine_version: shard.state_machine_version(), proposals },
         &mut Vec::new(),
     );
 }

@@ -28,13 +28,14 @@ pub(crate) struct RaftGroupReport {
     /// The newest membership in the replica's log, which may be uncommitted.
     pub(crate) members: Members,
     /// The version of the state machine rules that the shard runs.
-    pub(crate) active_rules_version: u16,
+    pub(crate) active_state_machine_version: u16,
 }
 
 impl RaftGroupReport {
     /// Returns `None` if the group has stopped or has no membership yet.
     pub(super) async fn from_replica(replica: &Replica) -> Option<RaftGroupReport> {
-        let (shard, active_rules_version) = (replica.shard, replica.stats.active_rules_version());
+        let (shard, active_state_machine_version) =
+            (replica.shard, replica.stats.active_state_machine_version());
         let report = replica.raft.with_raft_state(move |state| {
             let vote = state.vote_ref();
             Some(RaftGroupReport {
@@ -42,7 +43,7 @@ impl RaftGroupReport {
                 leader: vote.committed.then(|| LeaderTerm::from(vote.leader_id)),
                 is_leader: state.server_state == ServerState::Leader,
                 members: Members::from_log(state.membership_state.effective())?,
-                active_rules_version,
+                active_state_machine_version,
             })
         });
         report.await.ok()?
@@ -134,14 +135,14 @@ impl ReportFeed {
 mod tests {
     use super::*;
 
-    fn report(shard: u16, active_rules_version: u16) -> RaftGroupReport {
+    fn report(shard: u16, active_state_machine_version: u16) -> RaftGroupReport {
         let members = Members::default();
         RaftGroupReport {
             shard: ShardId(shard),
             leader: None,
             is_leader: false,
             members,
-            active_rules_version,
+            active_state_machine_version,
         }
     }
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use engine::{INITIAL_RULES_VERSION, ShardId};
+use engine::{INITIAL_STATE_MACHINE_VERSION, ShardId};
 use raft::members::Members;
 use raft::types::NodeId;
 
@@ -23,7 +23,7 @@ pub(super) struct ShardView {
     /// Empty until the first report.
     pub(super) members: Members,
     /// The highest state machine version that a replica has reported as active.
-    pub(super) active_rules_version: u16,
+    pub(super) active_state_machine_version: u16,
 }
 
 pub(super) struct MergedView {
@@ -99,7 +99,7 @@ impl MergedView {
             return layout.preferred_leaders.get(index).copied();
         }
         // Other members may run a release that knows only round-robin order.
-        if self.shard(shard).active_rules_version <= INITIAL_RULES_VERSION {
+        if self.shard(shard).active_state_machine_version <= INITIAL_STATE_MACHINE_VERSION {
             let voters = self.shard(shard).members.target_voters();
             return voters.iter().nth(index.checked_rem(voters.len())?).copied();
         }
@@ -141,7 +141,8 @@ impl MergedView {
         let is_newer = report.leader >= shard_view.leader
             && (report.is_leader || report.members.log_index > shard_view.members.log_index);
         shard_view.leader = shard_view.leader.max(report.leader);
-        shard_view.active_rules_version = shard_view.active_rules_version.max(report.active_rules_version);
+        shard_view.active_state_machine_version =
+            shard_view.active_state_machine_version.max(report.active_state_machine_version);
         if !is_newer || shard_view.members == report.members {
             return false;
         }
@@ -175,7 +176,7 @@ mod tests {
             leader: Some(LeaderTerm { term, node: leader }),
             is_leader: from == leader,
             members: Members { log_index: Some(index), ..members },
-            active_rules_version: 1,
+            active_state_machine_version: 1,
         }
     }
 
@@ -219,7 +220,7 @@ mod tests {
         let (mut view, second) = (two_shard_view(), ShardId(1));
         let upgraded = |shard, index, voters| RaftGroupReport {
             shard,
-            active_rules_version: 2,
+            active_state_machine_version: 2,
             ..report(1, (1, 1), index, voters)
         };
         view.merge(&RaftGroupReport { shard: second, ..report(1, (1, 1), 1, &[1, 3, 4]) });

@@ -162,7 +162,7 @@ impl ClusterView {
         self.0.merged_view.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Copies the shard's reported leader, members and rules version to its slot (the node's per-shard
+    /// Copies the shard's reported leader, members and state machine version to its slot (the node's per-shard
     /// handles). Does nothing while the local replica serves, because the replica then updates the slot.
     fn update_slot(&self, slot: &ReplicaSlot) {
         if slot.is_serving() {
@@ -172,7 +172,7 @@ impl ClusterView {
         if shard_view.members.log_index.is_none() {
             return;
         }
-        slot.stats.set_active_rules_version(shard_view.active_rules_version);
+        slot.stats.set_active_state_machine_version(shard_view.active_state_machine_version);
         if slot.replica().is_none() {
             slot.membership.set(shard_view.members);
         }

@@ -30,9 +30,9 @@ const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
 const UNLISTED_NODE_PAUSE: Duration = Duration::from_millis(500);
 /// Pause after polling a node whose release has no directory.
 const OLD_RELEASE_PAUSE: Duration = Duration::from_secs(5);
-/// Interval between checks of a shard's rules (state machine) version. The checks stop once the shard runs
+/// Interval between checks of a shard's state machine version. The checks stop once the shard runs
 /// the newest version that this node supports.
-const RULES_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const VERSION_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl ClusterView {
     /// Keeps the directory current until `stop` is cancelled. The stored replicas must be open.
@@ -66,11 +66,11 @@ impl ClusterView {
     async fn report_changes(&self, replica: Arc<Replica>) {
         let mut metrics = replica.raft.server_metrics();
         loop {
-            let rules = replica.stats.active_rules_version();
+            let rules = replica.stats.active_state_machine_version();
             self.report_group(&replica).await;
-            let rules_changed = async {
-                while replica.stats.active_rules_version() == rules {
-                    sleep(RULES_POLL_INTERVAL).await;
+            let version_changed = async {
+                while replica.stats.active_state_machine_version() == rules {
+                    sleep(VERSION_POLL_INTERVAL).await;
                 }
             };
             tokio::select! {
@@ -78,7 +78,7 @@ impl ClusterView {
                 changed = metrics.changed() => if changed.is_err() {
                     return;
                 },
-                () = rules_changed, if rules < self.0.config.max_rules_version => {}
+                () = version_changed, if rules < self.0.config.max_state_machine_version => {}
             }
         }
     }

@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
-use engine::{LogTime, ShardId};
+use engine::{ShardId, UnixMillis};
 use tracing::{info, warn};
 
 use super::consumer::{Consumer, ConsumerKind};
@@ -57,7 +57,7 @@ struct ShardProgress {
     report: ShardDeliveryReport,
     /// The last delivered event, while this node leads the shard.
     cursor: Option<u64>,
-    oldest_pending_at: Option<LogTime>,
+    oldest_pending_at: Option<UnixMillis>,
 }
 
 #[derive(Default)]
@@ -115,7 +115,7 @@ impl DeliveryProgress {
         self.state().shard(shard).cursor = Some(cursor);
     }
 
-    pub(super) fn set_oldest_pending(&self, shard: ShardId, occurred_at: Option<LogTime>) {
+    pub(super) fn set_oldest_pending(&self, shard: ShardId, occurred_at: Option<UnixMillis>) {
         self.state().shard(shard).oldest_pending_at = occurred_at;
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use engine::command::ReplayEvents;
-use engine::{Command, CommandResult, ConsumerName, LogTime, Refusal, ShardId, SubmitError};
+use engine::{Command, CommandResult, ConsumerName, Refusal, ShardId, SubmitError, UnixMillis};
 use futures_util::future::{try_join, try_join_all};
 use tokio::time::{Instant, sleep};
 
@@ -21,7 +21,7 @@ pub enum ReplayStart {
     Beginning,
     OldestRetained,
     /// The first retained event that occurred at or after this time.
-    Time(LogTime),
+    Time(UnixMillis),
     /// The next new event.
     Now,
 }

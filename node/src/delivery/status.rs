@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use engine::{CommandResult, ConsumerName, LogTime, Query, ShardId, ShardResponse, SubmitError, codec};
+use engine::{CommandResult, ConsumerName, Query, ShardId, ShardResponse, SubmitError, UnixMillis, codec};
 use futures_util::future::join_all;
 use raft::peer::Refusal;
 use raft::types::NodeId;
@@ -151,7 +151,7 @@ impl Node {
     }
 
     /// Returns the time of the first retained event after `cursor`, if this node can read it.
-    pub(super) async fn next_event_time(&self, shard: ShardId, cursor: u64) -> Option<LogTime> {
+    pub(super) async fn next_event_time(&self, shard: ShardId, cursor: u64) -> Option<UnixMillis> {
         let events = match self.read_events(shard, cursor, 1).await {
             Err(JournalReadError::Missed { resume_after }) => self.read_events(shard, resume_after, 1).await,
             result => result,

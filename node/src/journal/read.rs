@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bincode::{Decode, Encode};
-use engine::{Event, EventBlock, LogTime, ShardId, codec};
+use engine::{Event, EventBlock, ShardId, UnixMillis, codec};
 
 use super::index::EventWatermarks;
 use super::{JournalReadError, JournalStats, repair, retention};
@@ -114,7 +114,7 @@ impl Node {
     pub async fn oldest_event_cursor(&self, shard: ShardId) -> Result<u64, JournalReadError> {
         let replica = self.journal_replica(shard)?;
         let index = replica.journal.store.index();
-        let now = LogTime(ClockReading::now().wall_ms);
+        let now = UnixMillis(ClockReading::now().wall_ms);
         Ok(index.skip_missed(retention::expired_through(&index, self.config.journal_retention.max_age, now)))
     }
 
@@ -125,7 +125,7 @@ impl Node {
             return self.read_remote_journal(shard, RemoteRead::OldestEventCursor).await;
         };
         let max_age_ms = u64::try_from(self.config.journal_retention.max_age.as_millis()).unwrap_or(u64::MAX);
-        let expired_before = LogTime(ClockReading::now().wall_ms.saturating_sub(max_age_ms));
+        let expired_before = UnixMillis(ClockReading::now().wall_ms.saturating_sub(max_age_ms));
         let unexpired = self.event_cursor_at(shard, expired_before).await?;
         let peer_floor = repair::highest_peer_retention_floor(&replica, &self.peers).await;
         let index = replica.journal.store.index();
@@ -135,7 +135,7 @@ impl Node {
     }
 
     /// Returns the cursor before the first retained event that occurred at or after `time`.
-    pub async fn event_cursor_at(&self, shard: ShardId, time: LogTime) -> Result<u64, JournalReadError> {
+    pub async fn event_cursor_at(&self, shard: ShardId, time: UnixMillis) -> Result<u64, JournalReadError> {
         let Some(replica) = self.replicas.get_serving(shard) else {
             return self.read_remote_journal(shard, RemoteRead::EventCursorAt(time)).await;
         };

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::LogTime;
+use engine::UnixMillis;
 use raft::blocking;
 use raft::disk::Disk;
 use tokio::time::{Instant, sleep};
@@ -30,7 +30,7 @@ const NEWEST_SEGMENTS_KEPT: usize = 2;
 
 /// Returns the last sequence number of the leading segments that are both acknowledged and older than
 /// `max_age`, or 0 if there is no such segment.
-pub(super) fn expired_through(index: &JournalIndex, max_age: Duration, now: LogTime) -> u64 {
+pub(super) fn expired_through(index: &JournalIndex, max_age: Duration, now: UnixMillis) -> u64 {
     let expired = index.segments().take_while(|segment| {
         segment.last <= index.watermarks.acknowledged
             && Duration::from_millis(now.since(segment.newest_at).0) >= max_age
@@ -42,7 +42,7 @@ pub(super) fn expired_through(index: &JournalIndex, max_age: Duration, now: LogT
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct DropCandidate {
     is_unacknowledged: bool,
-    newest_at: LogTime,
+    newest_at: UnixMillis,
     journal_position: usize,
     last_sequence: u64,
     bytes: u64,
@@ -61,7 +61,7 @@ pub(super) struct RetentionPlan {
 pub(super) fn plan_retention(
     journals: &[Journal],
     retention: JournalRetention,
-    now: LogTime,
+    now: UnixMillis,
     shortage_bytes: u64,
 ) -> RetentionPlan {
     let (mut plan, mut candidates, mut freed_bytes) = (RetentionPlan::default(), Vec::new(), 0);
@@ -70,7 +70,7 @@ pub(super) fn plan_retention(
         let expired_through = expired_through(&index, retention.max_age, now);
         // A journal must drop its segments in sequence order. Cap each segment's time at the times of the
         // later segments, so that sorting by time keeps that order.
-        let mut newest_at = LogTime::NEVER;
+        let mut newest_at = UnixMillis::NEVER;
         for (rank, segment) in index.segments().rev().enumerate() {
             newest_at = newest_at.min(segment.newest_at);
             if segment.last <= expired_through {
@@ -134,7 +134,7 @@ pub(super) async fn run(replicas: &Replicas, disk: &Arc<dyn Disk>, config: &Conf
         let plan = plan_retention(
             &journals,
             config.journal_retention,
-            LogTime(ClockReading::now().wall_ms),
+            UnixMillis(ClockReading::now().wall_ms),
             shortage_bytes,
         );
         if let Some(warning) = plan.warning.filter(|_| Instant::now() >= next_warning) {

@@ -18,7 +18,7 @@
 use std::io;
 use std::sync::Arc;
 
-use engine::{EventBlock, LogTime, ShardId};
+use engine::{EventBlock, ShardId, UnixMillis};
 use raft::disk::File;
 
 use super::ranges::SequenceRange;
@@ -34,7 +34,7 @@ const FRAME_BYTES: usize = 64 << 10;
 pub(super) struct Segment {
     pub(super) first: u64,
     pub(super) last: u64,
-    pub(super) newest_at: LogTime,
+    pub(super) newest_at: UnixMillis,
     pub(super) bytes: u64,
     pub(super) status: SegmentStatus,
 }
@@ -42,7 +42,7 @@ pub(super) struct Segment {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SegmentStatus {
     /// Events can be appended. The value is the time of the segment's first block.
-    Open(LogTime),
+    Open(UnixMillis),
     /// A write or sync failed, so the file must not be written again. It is not renamed yet.
     Failed,
     Sealed,
@@ -54,7 +54,7 @@ impl Segment {
     }
 
     pub(super) fn file_name(&self) -> String {
-        let Segment { first, last, newest_at: LogTime(newest_at), .. } = self;
+        let Segment { first, last, newest_at: UnixMillis(newest_at), .. } = self;
         match self.status {
             SegmentStatus::Sealed => format!("{first:020}-{last:020}-{newest_at}.events"),
             SegmentStatus::Open(_) | SegmentStatus::Failed => format!("{first:020}.open"),
@@ -64,7 +64,7 @@ impl Segment {
     /// Parses the file name of a sealed segment. The name has no size, so `bytes` is zero in the result.
     pub(super) fn from_sealed_name(name: &str) -> Option<Segment> {
         let mut numbers = name.strip_suffix(".events")?.split('-').map(|number| number.parse().ok());
-        let (first, last, newest_at) = (numbers.next()??, numbers.next()??, LogTime(numbers.next()??));
+        let (first, last, newest_at) = (numbers.next()??, numbers.next()??, UnixMillis(numbers.next()??));
         let segment = Segment { first, last, newest_at, bytes: 0, status: SegmentStatus::Sealed };
         (0 < first && first <= last && last < u64::MAX && segment.file_name() == name).then_some(segment)
     }
@@ -121,7 +121,7 @@ fn damage_error(reason: &str, offset: u64) -> io::Error {
 #[derive(Clone, Copy)]
 struct FrameHeader {
     first_sequence: u64,
-    newest_at: LogTime,
+    newest_at: UnixMillis,
     count: u32,
     body_len: u32,
     body_crc: u32,
@@ -203,7 +203,7 @@ impl SegmentReader {
         let u64_at = |at: usize| u64::from_le_bytes(std::array::from_fn(|byte| header[at + byte]));
         let frame = FrameHeader {
             first_sequence: u64_at(0),
-            newest_at: LogTime(u64_at(8)),
+            newest_at: UnixMillis(u64_at(8)),
             count: u32_at(16),
             body_len: u32_at(20),
             body_crc: u32_at(24),

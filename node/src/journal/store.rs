@@ -9,7 +9,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use engine::{EventBlock, LogDuration, ShardId};
+use engine::{DurationMillis, EventBlock, ShardId};
 use raft::disk::Disk;
 use tokio::sync::Notify;
 use tracing::{error, info, warn};
@@ -23,7 +23,7 @@ const DAMAGED_SUFFIX: &str = ".damaged";
 const FLOOR_SUFFIX: &str = ".floor";
 /// Maximum time span of a segment's events. Retention drops whole segments, so an event can outlive its
 /// maximum age by this much.
-const SEGMENT_SPAN_MAX: LogDuration = LogDuration::from_secs(3_600);
+const SEGMENT_SPAN_MAX: DurationMillis = DurationMillis::from_secs(3_600);
 /// Number of segments whose frame index is cached: one for each consumer.
 const CACHED_FRAME_INDEXES_MAX: usize = engine::limits::CONSUMERS_MAX;
 

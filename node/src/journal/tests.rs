@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use engine::{Event, EventPayload, LogTime, codec};
+use engine::{Event, EventPayload, UnixMillis, codec};
 use futures_util::FutureExt;
 use raft::disk::SimDisk;
 
@@ -21,7 +21,7 @@ const SEGMENT_BYTES: u64 = 950;
 /// Returns an event whose time is its sequence number in seconds.
 fn event(sequence: u64) -> Event {
     let payload = EventPayload::Erasure(format!("b-{sequence}").parse().unwrap());
-    Event { sequence, occurred_at: LogTime(sequence * 1_000), payload }
+    Event { sequence, occurred_at: UnixMillis(sequence * 1_000), payload }
 }
 
 fn block_of(events: impl IntoIterator<Item = Event>) -> EventBlock {
@@ -109,7 +109,7 @@ fn range_set_matches_a_set_of_numbers() {
 #[test]
 fn stored_and_sent_bytes_are_stable() {
     let payload = EventPayload::Erasure("ann".parse().unwrap());
-    let block = block_of([Event { sequence: 5, occurred_at: LogTime(9), payload }]);
+    let block = block_of([Event { sequence: 5, occurred_at: UnixMillis(9), payload }]);
     let disk = SimDisk::new();
     restore(disk.process_handle(), Path::new("/data"), SHARD, 4, [Ok(block.clone())]).unwrap();
     disk.crash(0);
@@ -345,7 +345,7 @@ fn mutated_segment_never_yields_a_wrong_event() {
 #[test]
 fn segment_spans_at_most_an_hour() {
     let store = store_with_events(&SimDisk::new(), 10);
-    store.index().enqueue(block_of([Event { occurred_at: LogTime(3_700_000), ..event(11) }]));
+    store.index().enqueue(block_of([Event { occurred_at: UnixMillis(3_700_000), ..event(11) }]));
     store.flush().unwrap();
     assert_eq!(store.index().segments().map(|segment| segment.last).collect::<Vec<_>>(), [10, 11]);
 }
@@ -372,7 +372,7 @@ fn retention_drops_acknowledged_segments_first() {
         let plan = retention::plan_retention(
             &journals,
             retention,
-            LogTime(300_000),
+            UnixMillis(300_000),
             shortage_segments * segment_bytes,
         );
         plan.drop_through.into_iter().collect::<Vec<_>>()

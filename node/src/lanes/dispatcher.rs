@@ -180,7 +180,7 @@ async fn forward_to_leader(
 ) {
     let Some(node) = *leader.borrow() else { return };
     let deadline = Instant::now() + REQUEST_TIMEOUT;
-    let call = peers.call(node, shard, call::LANE_UNITS, codec::encode(&request).into(), deadline);
+    let call = peers.call(node, shard, call::REQUEST_LANE_STOCK, codec::encode(&request).into(), deadline);
     let replaced =
         async { leader.wait_for(|leader| leader.is_some_and(|leader| leader != node)).await.is_ok() };
     let response = tokio::select! {

@@ -94,7 +94,7 @@ impl LanesHandle {
         answer.ok()?
     }
 
-    /// Handles [`crate::call::LANE_UNITS`].
+    /// Handles [`crate::call::REQUEST_LANE_STOCK`].
     pub(crate) async fn handle_call(&self, body: &[u8]) -> Result<Bytes, Refusal> {
         let request = codec::decode(body).map_err(Refusal::failed)?;
         let answer = self.send(request, true).await.map_err(Refusal::failed)?;

@@ -52,7 +52,7 @@ impl MembershipCoordinator {
     /// repairs the other shards without a claim.
     pub(super) fn can_record_change(&self) -> bool {
         let reachable = self.peers.connected_nodes().into_iter().chain([self.config.node]).collect();
-        !self.has_initial_rules() && self.cluster_view.members(ShardId(0)).is_quorum(&reachable)
+        !self.runs_initial_state_machine() && self.cluster_view.members(ShardId(0)).is_quorum(&reachable)
     }
 
     /// Writes `claim` to the register, or releases the claim if `claim` is `None`. `validated_layout` is the layout

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
-use engine::command::NodeRegister;
+use engine::command::CasRegister;
 use engine::{Command, CommandResult, Query, ShardId, ShardResponse, codec};
 use futures_util::{StreamExt, stream};
 use raft::peer::{CallKind, PeerPool, PeerRegistry, Refusal};
@@ -89,17 +89,17 @@ impl MembershipCoordinator {
 
     pub(crate) async fn handle_call(&self, shard: ShardId, kind: CallKind) -> Result<Bytes, Refusal> {
         Ok(Bytes::from(match kind {
-            call::NODE_REPORT => codec::encode(&self.local_report()),
-            call::MOVE_STEP => codec::encode(&self.local_step(shard).await),
-            call::MOVE_STAGES => codec::encode(&*self.stages()),
+            call::NODE_PLACEMENT_INFO => codec::encode(&self.local_report()),
+            call::ADVANCE_REPLICA_MOVE => codec::encode(&self.local_step(shard).await),
+            call::REPLICA_MOVE_PROGRESS => codec::encode(&*self.stages()),
             _ => return Err(Refusal::UnknownCallKind),
         }))
     }
 
     /// Reads the layout linearizably.
     pub(super) async fn read_layout(&self) -> Result<StoredLayout, ChangeError> {
-        match self.request(ShardOp::Query(Query::NodeRegister)).await? {
-            CommandResult::Done { response: ShardResponse::NodeRegister(register), .. } => {
+        match self.request(ShardOp::Query(Query::CasRegister)).await? {
+            CommandResult::Done { response: ShardResponse::CasRegister(register), .. } => {
                 self.decode_and_publish_layout(&register)
             }
             _ if self.leader(LAYOUT_SHARD).is_none() => {
@@ -138,15 +138,15 @@ impl MembershipCoordinator {
         let content = LayoutAndClaim { layout, claim };
         let is_empty = content.layout.is_none() && claim.is_none();
         let value = if is_empty { Vec::new() } else { codec::encode(&content) };
-        let is_stored = self.compare_and_set(NodeRegister { version, value }).await?;
+        let is_stored = self.compare_and_set(CasRegister { version, value }).await?;
         if is_stored && let Some(layout) = content.layout {
             self.cluster_view.set_layout(layout);
         }
         Ok(is_stored)
     }
 
-    async fn compare_and_set(&self, register: NodeRegister) -> Result<bool, ChangeError> {
-        match self.request(ShardOp::Command(Command::SetNodeRegister(Box::new(register)), None)).await? {
+    async fn compare_and_set(&self, register: CasRegister) -> Result<bool, ChangeError> {
+        match self.request(ShardOp::Command(Command::SetCasRegister(Box::new(register)), None)).await? {
             CommandResult::Done { .. } => Ok(true),
             CommandResult::Refused(engine::Refusal::Invalid(_)) => Err(ChangeError::Refused(
                 "the layout would be too large: use shorter addresses and zone names".to_owned(),
@@ -161,7 +161,7 @@ impl MembershipCoordinator {
     }
 
     /// Decodes a committed register, and passes its layout to the directory, which sends it to all nodes.
-    fn decode_and_publish_layout(&self, register: &NodeRegister) -> Result<StoredLayout, ChangeError> {
+    fn decode_and_publish_layout(&self, register: &CasRegister) -> Result<StoredLayout, ChangeError> {
         let content = (!register.value.is_empty())
             .then(|| codec::decode::<LayoutAndClaim>(&register.value))
             .transpose();
@@ -302,8 +302,13 @@ impl MembershipCoordinator {
         if leader == self.config.node {
             return self.local_step(shard).await;
         }
-        let response =
-            self.peers.call(leader, shard.0, call::MOVE_STEP, Bytes::new(), Instant::now() + STEP_TIMEOUT);
+        let response = self.peers.call(
+            leader,
+            shard.0,
+            call::ADVANCE_REPLICA_MOVE,
+            Bytes::new(),
+            Instant::now() + STEP_TIMEOUT,
+        );
         let stage = match response.await {
             Ok(response) => codec::decode(&response).map_err(|error| error.to_string()),
             Err(error) => Err(error.to_string()),
@@ -333,8 +338,14 @@ impl MembershipCoordinator {
             self.stages().clone()
         } else {
             let deadline = Instant::now() + STAGES_TIMEOUT;
-            codec::decode(&self.peers.call(leader, 0, call::MOVE_STAGES, Bytes::new(), deadline).await.ok()?)
-                .ok()?
+            codec::decode(
+                &self
+                    .peers
+                    .call(leader, 0, call::REPLICA_MOVE_PROGRESS, Bytes::new(), deadline)
+                    .await
+                    .ok()?,
+            )
+            .ok()?
         };
         (driven_version == version).then_some(stages)
     }

@@ -14,6 +14,6 @@ pub(crate) mod placement;
 pub(crate) mod preflight;
 pub(crate) mod replace;
 pub(crate) mod requests;
-pub(crate) mod rules_upgrade;
+pub(crate) mod state_machine_upgrade;
 pub(crate) mod status;
 mod step;

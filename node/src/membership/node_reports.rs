@@ -74,7 +74,7 @@ impl MembershipCoordinator {
             return Ok(self.local_report());
         }
         let deadline = Instant::now() + STATUS_TIMEOUT;
-        decode_report(self.peers.call(node, 0, call::NODE_REPORT, Bytes::new(), deadline).await)
+        decode_report(self.peers.call(node, 0, call::NODE_PLACEMENT_INFO, Bytes::new(), deadline).await)
     }
 
     /// Queries the `members`, and the `newcomers` at their addresses. The reports of newcomers are not
@@ -113,7 +113,9 @@ impl MembershipCoordinator {
             return Ok(self.local_report());
         }
         let deadline = Instant::now() + STATUS_TIMEOUT;
-        decode_report(self.call_joining_node(node, peer, call::NODE_REPORT, Bytes::new(), deadline).await)
+        decode_report(
+            self.call_joining_node(node, peer, call::NODE_PLACEMENT_INFO, Bytes::new(), deadline).await,
+        )
     }
 
     /// Calls a node that is not a member and may still be refused. The call leaves no stored address, open

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use engine::{INITIAL_RULES_VERSION, ShardId};
+use engine::{INITIAL_STATE_MACHINE_VERSION, ShardId};
 use futures_util::future::join_all;
 use raft::members::Members;
 use raft::types::NodeId;
@@ -183,7 +183,7 @@ impl MembershipCoordinator {
     /// Returns the stored layout. If shard 0 is unavailable, returns the newest layout that this node knows,
     /// because a replacement must still be able to repair the other shards.
     pub(super) async fn layout_for_replacement(&self) -> Option<ClusterLayout> {
-        if self.has_initial_rules() {
+        if self.runs_initial_state_machine() {
             return None;
         }
         match timeout(REPLACEMENT_READ_TIMEOUT, self.read_layout()).await {
@@ -198,7 +198,7 @@ impl MembershipCoordinator {
         replacement: &NodeReplacement,
         outgoing: &BTreeSet<NodeId>,
     ) -> Result<(), ChangeError> {
-        if self.has_initial_rules() {
+        if self.runs_initial_state_machine() {
             return Ok(());
         }
         let StoredLayout { version, layout, .. } = self.read_layout().await?;
@@ -225,11 +225,11 @@ impl MembershipCoordinator {
 
     /// Returns whether shard 0 still runs the first version of the state machine rules, which cannot store a
     /// layout.
-    pub(super) fn has_initial_rules(&self) -> bool {
+    pub(super) fn runs_initial_state_machine(&self) -> bool {
         self.replicas
             .slots()
             .first()
-            .is_none_or(|slot| slot.stats.active_rules_version() <= INITIAL_RULES_VERSION)
+            .is_none_or(|slot| slot.stats.active_state_machine_version() <= INITIAL_STATE_MACHINE_VERSION)
     }
 
     fn derive_layout(&self, members: &[Members]) -> ClusterLayout {

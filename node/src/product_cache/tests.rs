@@ -1,5 +1,5 @@
 use engine::lane::LaneInfo;
-use engine::{Extension, LogDuration, LogTime, Money, PaymentMode, SaleTerms, Stock, codec};
+use engine::{DurationMillis, Extension, Money, PaymentMode, SaleTerms, Stock, UnixMillis, codec};
 
 use super::*;
 use crate::changes::CHANGED_RESERVATIONS_MAX;
@@ -14,8 +14,8 @@ fn product(id: &str, status: ProductStatus) -> ProductView {
         stock: 0,
         max_per_buyer: 1,
         max_per_buyer_in_group: None,
-        hold_duration: LogDuration::from_secs(60),
-        opens_at: LogTime(0),
+        hold_duration: DurationMillis::from_secs(60),
+        opens_at: UnixMillis(0),
         closes_at: None,
         payment_mode: PaymentMode::None,
         lane_count: 1,
@@ -28,7 +28,7 @@ fn product(id: &str, status: ProductStatus) -> ProductView {
         lane: Default::default(),
         status,
         stock: Stock::default(),
-        created_at: LogTime(0),
+        created_at: UnixMillis(0),
     }
 }
 

@@ -84,8 +84,10 @@ pub async fn record_event(
         return Ok(EventOutcome::Recorded);
     }
     // During a rolling upgrade the order cannot record the change yet. The poller finds it afterwards.
-    if let Some(intent) =
-        event.intent.clone().filter(|_| !is_about_intent && !node.has_initial_rules(reservation.shard()))
+    if let Some(intent) = event
+        .intent
+        .clone()
+        .filter(|_| !is_about_intent && !node.runs_initial_state_machine(reservation.shard()))
     {
         let changed = PaymentChanged { event: event.id.clone(), reservation, intent };
         if is_accepted(Command::PaymentChanged(Box::new(changed))).await? {

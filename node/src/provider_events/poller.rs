@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use engine::{AccountName, Command, LogDuration, LogTime, ProviderEventId, ShardId};
+use engine::{AccountName, Command, DurationMillis, ProviderEventId, ShardId, UnixMillis};
 use futures_util::future::join_all;
 use payment::Provider;
 use payment::client::{CallOutcome, Event, Page, ProviderCall, ProviderObject};
@@ -30,11 +30,11 @@ use crate::shard::request::ShardOp;
 const CURSOR_SHARD: ShardId = ShardId(0);
 
 /// How long the provider retains events. An account without a cursor is listed from this far back.
-const PROVIDER_EVENT_RETENTION: LogDuration = LogDuration::from_secs(30 * 24 * 3_600);
+const PROVIDER_EVENT_RETENTION: DurationMillis = DurationMillis::from_secs(30 * 24 * 3_600);
 
 /// How far before the cursor a poll starts. Events can appear in the list late, and the provider's clock can
 /// differ from the cluster's.
-const CURSOR_OVERLAP: LogDuration = LogDuration::from_secs(600);
+const CURSOR_OVERLAP: DurationMillis = DurationMillis::from_secs(600);
 
 /// Maximum number of events per account that are remembered as already recorded. Events beyond this limit are
 /// recorded again by each poll that lists them.
@@ -98,7 +98,7 @@ async fn run(
     loop {
         drop(leader_info.wait_for(Option::is_some).await.ok()?);
         let node = node.upgrade()?;
-        let is_upgrading = node.shard_stats().any(|(shard, _)| node.has_initial_rules(shard));
+        let is_upgrading = node.shard_stats().any(|(shard, _)| node.runs_initial_state_machine(shard));
         // Accounts have separate rate limits, so poll them concurrently: an account with many events must not
         // delay the other accounts.
         let polls = feeds.iter_mut().filter(|_| !is_upgrading).map(async |feed| {
@@ -121,7 +121,7 @@ struct AccountFeed {
     account: AccountName,
     /// The start of this node's last complete poll. It is replicated only if the poll found events, so that
     /// an idle cluster writes nothing.
-    cursor: Option<LogTime>,
+    cursor: Option<UnixMillis>,
     /// The recorded events that the next poll will list again, with their creation time in Unix seconds.
     recorded_events: BTreeMap<ProviderEventId, u64>,
 }

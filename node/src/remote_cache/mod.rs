@@ -59,7 +59,7 @@ pub(crate) struct RemoteShardState {
     /// follow each other without a pause.
     awaited_sequence: watch::Sender<u64>,
     pub(crate) queries: QueryQueue,
-    pub(crate) access_views: RemoteWaitingListsViews,
+    pub(crate) waiting_list_views: RemoteWaitingListsViews,
 }
 
 impl RemoteShardCache {

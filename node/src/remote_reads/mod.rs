@@ -14,7 +14,7 @@ use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::archive::ArchiveFileId;
 use engine::view::{OrderStatus, ReservationStatus};
-use engine::{BuyerId, LogTime, OrderId, ReservationId, ShardId, SubmitError, codec};
+use engine::{BuyerId, OrderId, ReservationId, ShardId, SubmitError, UnixMillis, codec};
 pub use lists::{LocalLists, PageQuery};
 use raft::peer::{PeerPool, Refusal};
 use raft::types::NodeId;
@@ -41,7 +41,7 @@ pub(crate) enum RemoteRead {
     },
     EventSequence,
     OldestEventCursor,
-    EventCursorAt(LogTime),
+    EventCursorAt(UnixMillis),
     Consumers,
     LocateOrder {
         target: OrderRef,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{INITIAL_RULES_VERSION, ShardId};
+use engine::{INITIAL_STATE_MACHINE_VERSION, ShardId};
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 use tokio::time::sleep;
@@ -125,7 +125,10 @@ impl ReplicaLifecycle {
     /// Returns whether the node may still be downgraded to a release that cannot read the record of a deleted
     /// replica.
     fn may_be_downgraded(&self) -> bool {
-        self.replicas.slots().iter().all(|slot| slot.stats.active_rules_version() <= INITIAL_RULES_VERSION)
+        self.replicas
+            .slots()
+            .iter()
+            .all(|slot| slot.stats.active_state_machine_version() <= INITIAL_STATE_MACHINE_VERSION)
     }
 
     /// Returns the log index of the shard's current membership, if the shard's leader confirms that this node

@@ -33,7 +33,7 @@ fn config(node: NodeId, members: BTreeMap<NodeId, String>, replica_count: u16, d
         retained_entries: Config::RETAINED_ENTRIES,
         journal_retention: crate::journal::JournalRetention::default(),
         archive_after: None,
-        max_rules_version: engine::MAX_RULES_VERSION,
+        max_state_machine_version: engine::MAX_STATE_MACHINE_VERSION,
     }
 }
 

@@ -276,7 +276,7 @@ async fn wait_for_new_leader(leader: &mut watch::Receiver<Option<NodeId>>, node:
 
 #[cfg(test)]
 mod tests {
-    use engine::{LogTime, Query};
+    use engine::{Query, UnixMillis};
 
     use super::*;
 
@@ -286,7 +286,7 @@ mod tests {
             let op = ShardOp::Query(Query::Product("shoe".parse().expect("valid id")));
             let leader_term = LeaderTerm { term: 1, node: 1 };
             let request =
-                LeaderRequest { op, leader_term, sent_at: LogTime(number), not_after: LogTime::NEVER };
+                LeaderRequest { op, leader_term, sent_at: UnixMillis(number), not_after: UnixMillis::NEVER };
             QueuedRequest { request, trace: None, deadline: Instant::now(), reply_tx: oneshot::channel().0 }
         };
         let calls: Vec<_> = split_by_size((0..120).map(queued).collect()).collect();

@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use engine::{LogDuration, LogTime, ShardId, codec};
+use engine::{DurationMillis, ShardId, UnixMillis, codec};
 use raft::peer::PeerPool;
 use raft::types::NodeId;
 use tokio::sync::watch;
@@ -34,7 +34,7 @@ pub struct CachedLeader {
     /// Secret for hashing idempotency keys.
     pub secret: ShardSecret,
     /// Log time that the leader last reported.
-    reported_time: LogTime,
+    reported_time: UnixMillis,
     /// Local [`ClockReading::boot_ms`] when that report was received.
     pub(super) received_at_ms: u64,
 }
@@ -47,9 +47,9 @@ impl CachedLeader {
 
     /// Returns a lower bound on the leader's log time at `reading`. The leader's clock may run up to 0.1%
     /// slow, so this estimate runs 0.2% slow: a request must never appear newer than it is.
-    pub fn now(&self, reading: ClockReading) -> LogTime {
+    pub fn now(&self, reading: ClockReading) -> UnixMillis {
         let elapsed = reading.boot_ms.saturating_sub(self.received_at_ms);
-        self.reported_time.after(LogDuration(elapsed - elapsed / 500))
+        self.reported_time.after(DurationMillis(elapsed - elapsed / 500))
     }
 }
 

@@ -28,9 +28,9 @@ const BACKOFF_MAX: Duration = Duration::from_millis(20);
 const RESPONSE_GRACE: Duration = Duration::from_millis(200);
 /// Maximum time for which the slow operations of a batch delay the retries of the others.
 const FIRST_SEND_WAIT_MAX: Duration = Duration::from_millis(250);
-/// Maximum wait for the shard to activate the rules version (version of the state machine's logic) that a
+/// Maximum wait for the shard to activate the state machine version (version of the state machine's logic) that a
 /// request needs. A new or restored shard activates the newest version just after it elects a leader.
-const RULES_ACTIVATION_WAIT_MS: u64 = 1_000;
+const STATE_MACHINE_UPGRADE_WAIT_MS: u64 = 1_000;
 
 #[derive(Clone)]
 pub struct Router {
@@ -147,7 +147,7 @@ impl Router {
         let target =
             route.and_then(|route| Some((route, route.cached_target(send_time)?, time_left(deadline)?)));
         let sends = Vec::from_iter(ops.iter().map(|op| match target {
-            Some((route, target, timeout)) if route.rules_support(op) => {
+            Some((route, target, timeout)) if route.state_machine_supports(op) => {
                 route.start_send(op, target, (arrived_at, send_time), (deadline, timeout))
             }
             _ => PendingSend::NotStarted,
@@ -220,8 +220,8 @@ impl Router {
         async move {
             let mut route = self.routes.get(usize::from(shard.0)).ok_or(SubmitError::Unavailable)?;
             // `arrived_at` is backdated after a process pause, which would shorten the wait.
-            let wait_until_ms = send_time.boot_ms + RULES_ACTIVATION_WAIT_MS;
-            while !route.rules_support(&op) {
+            let wait_until_ms = send_time.boot_ms + STATE_MACHINE_UPGRADE_WAIT_MS;
+            while !route.state_machine_supports(&op) {
                 if send_time.boot_ms >= wait_until_ms || Instant::now() >= deadline {
                     return Ok(CommandResult::Refused(Refusal::NotReady));
                 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use engine::{CommandResult, LogDuration, LogTime, SubmitError};
+use engine::{CommandResult, DurationMillis, SubmitError, UnixMillis};
 use futures_util::FutureExt;
 use raft::types::NodeId;
 use tokio::sync::{oneshot, watch};
@@ -63,10 +63,10 @@ pub(super) enum SendOutcome {
 }
 
 impl ShardRoute {
-    /// Returns whether the shard's rules version (version of the state machine's logic) supports `op`. If
+    /// Returns whether the shard's state machine version (version of the state machine's logic) supports `op`. If
     /// `op` were sent anyway, a leader on an older release would fail to decode the whole forwarded batch.
-    pub(super) fn rules_support(&self, op: &ShardOp) -> bool {
-        op.required_rules() <= self.stats.active_rules_version()
+    pub(super) fn state_machine_supports(&self, op: &ShardOp) -> bool {
+        op.required_version() <= self.stats.active_state_machine_version()
     }
 
     /// Returns the leader, or `None` if it is unknown or its term and clock must first be fetched.
@@ -185,8 +185,9 @@ fn build_request(
     // measure the request's age up to then.
     let age_ms = send_time.boot_ms.max(cached.received_at_ms).saturating_sub(arrived_at.boot_ms);
     // The leader's clock may run up to 0.1% fast, so backdate by an extra 0.2%.
-    let sent_at = LogTime(now.0.saturating_sub(age_ms + age_ms / 500));
-    let timeout = LogDuration(u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX)).min(SENT_REQUEST_TTL);
+    let sent_at = UnixMillis(now.0.saturating_sub(age_ms + age_ms / 500));
+    let timeout =
+        DurationMillis(u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX)).min(SENT_REQUEST_TTL);
     let (op, leader_term) = (op.fingerprinted(cached.secret), cached.leader_term);
     LeaderRequest { op, leader_term, sent_at, not_after: now.after(timeout) }
 }
@@ -220,16 +221,21 @@ mod tests {
     async fn retry_keeps_original_send_time() {
         let reading_at = |boot_ms| ClockReading { boot_ms, ..ClockReading::default() };
         let leader_term = LeaderTerm { term: 2, node: 1 };
-        let info = LeaderInfoResponse { leader_term, now: LogTime(1_000_000), secret: ShardSecret([7; 16]) };
+        let info =
+            LeaderInfoResponse { leader_term, now: UnixMillis(1_000_000), secret: ShardSecret([7; 16]) };
         let cached = CachedLeader::new(info, reading_at(50_000));
         let op = ShardOp::Query(Query::Product("shoe".parse().expect("valid id")));
         let timeout = Duration::from_secs(5);
         let build =
             |arrived_at| build_request(&op, cached, (reading_at(arrived_at), reading_at(50_000)), timeout);
-        assert_eq!(build(50_000).sent_at, LogTime(1_000_000));
-        assert_eq!(build(49_000).sent_at, LogTime(1_000_000 - 1_002));
-        assert!(build(49_000).not_after >= LogTime(1_004_000), "backdating does not shorten the deadline");
+        assert_eq!(build(50_000).sent_at, UnixMillis(1_000_000));
+        assert_eq!(build(49_000).sent_at, UnixMillis(1_000_000 - 1_002));
+        assert!(build(49_000).not_after >= UnixMillis(1_004_000), "backdating does not shorten the deadline");
         let before_report = build_request(&op, cached, (reading_at(49_000), reading_at(49_100)), timeout);
-        assert_eq!(before_report.sent_at, LogTime(1_000_000 - 1_002), "a later report does not postdate it");
+        assert_eq!(
+            before_report.sent_at,
+            UnixMillis(1_000_000 - 1_002),
+            "a later report does not postdate it"
+        );
     }
 }

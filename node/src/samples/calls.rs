@@ -4,8 +4,8 @@ use engine::command::Reserve;
 use engine::snapshot::{CappedList, MismatchKind, OpenAlarm, OpenAlarms, PaymentMismatch, PaymentStats};
 use engine::view::AlarmCounts;
 use engine::{
-    Command, IdempotencyScope, LogTime, OrderId, PaymentAudit, PaymentTotals, ProductAudit, Query, Refusal,
-    ReservationId, ShardId, ShardResponse, Stock,
+    Command, IdempotencyScope, OrderId, PaymentAudit, PaymentTotals, ProductAudit, Query, Refusal,
+    ReservationId, ShardId, ShardResponse, Stock, UnixMillis,
 };
 use raft::members::Members;
 use raft::peer::FrameKind;
@@ -25,7 +25,7 @@ use crate::shard::request::{
 };
 use crate::{AuditResult, ReplaceStage, ReplicaReport, call};
 
-const NOW: LogTime = LogTime(1_795_737_600_000);
+const NOW: UnixMillis = UnixMillis(1_795_737_600_000);
 const LEADER_TERM: LeaderTerm = LeaderTerm { term: 4, node: 300 };
 
 const SECRET: ShardSecret = ShardSecret(*b"a secret of 16 b");
@@ -58,7 +58,7 @@ pub(super) fn samples() -> Vec<FrameSample> {
         FrameSample::response("answer with hashes", vec![(90_000_u64, u64::MAX), (89_984, 7)]),
         FrameSample::raw(FrameKind::Call, "call: room", &[call::CAN_LEAD.0]),
         FrameSample::response("answer about room", true),
-        FrameSample::raw(FrameKind::Call, "call: rules", &[call::RULES_VERSION.0]),
+        FrameSample::raw(FrameKind::Call, "call: rules", &[call::STATE_MACHINE_VERSION.0]),
         FrameSample::response("answer about rules", 300_u16),
         FrameSample::call(call::NODE_STATUS, "call: about", StatusRequest { include_secrets: true }),
         FrameSample::response("answer about a node", node_status()),
@@ -83,7 +83,7 @@ pub(super) fn samples() -> Vec<FrameSample> {
         FrameSample::raw(FrameKind::Call, "call: estimate", &[call::NODE_TIME.0]),
         FrameSample::response(
             "answer to an estimate",
-            NodeTime { estimate: Some(LEADER_TIME), wall: LogTime(NOW.0 + 3) },
+            NodeTime { estimate: Some(LEADER_TIME), wall: UnixMillis(NOW.0 + 3) },
         ),
         FrameSample::response("answer to an estimate: unled", NodeTime { estimate: None, wall: NOW }),
         FrameSample::raw(FrameKind::Call, "call: attempt counts", &[call::ATTEMPT_COUNTS.0]),
@@ -157,7 +157,7 @@ fn requests() -> Vec<LeaderRequest> {
         op: operation.fingerprinted(SECRET),
         leader_term: LEADER_TERM,
         sent_at: NOW,
-        not_after: LogTime(NOW.0 + 5_000),
+        not_after: UnixMillis(NOW.0 + 5_000),
     };
     operations.map(request).into()
 }

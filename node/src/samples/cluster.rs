@@ -32,11 +32,11 @@ pub(super) fn samples() -> Vec<FrameSample> {
         ),
         FrameSample::raw(FrameKind::Call, "call: confirmed members", &[call::CONFIRMED_MEMBERS.0]),
         FrameSample::response("confirmed members", Some(members())),
-        FrameSample::raw(FrameKind::Call, "call: node report", &[call::NODE_REPORT.0]),
+        FrameSample::raw(FrameKind::Call, "call: node report", &[call::NODE_PLACEMENT_INFO.0]),
         FrameSample::response("node report", node_report()),
-        FrameSample::raw(FrameKind::Call, "call: move step", &[call::MOVE_STEP.0]),
+        FrameSample::raw(FrameKind::Call, "call: move step", &[call::ADVANCE_REPLICA_MOVE.0]),
         FrameSample::response("move step", ReplaceStage::TransferringLeadership),
-        FrameSample::raw(FrameKind::Call, "call: move stages", &[call::MOVE_STAGES.0]),
+        FrameSample::raw(FrameKind::Call, "call: move stages", &[call::REPLICA_MOVE_PROGRESS.0]),
         FrameSample::response("move stages", (300_u64, stages)),
     ]
 }
@@ -74,7 +74,7 @@ fn feed_update(request: ClusterChange) -> FeedUpdate {
         leader,
         is_leader: true,
         members: members(),
-        active_rules_version: 2,
+        active_state_machine_version: 2,
     };
     FeedUpdate { cursor: CURSOR, reports: vec![report], layout: Some(layout), is_caller_configured: false }
 }

@@ -10,7 +10,7 @@
 
 use engine::waiting_lists::WaitingListCommand;
 use engine::{
-    Command, IdempotencyFingerprint, LogTime, PREFETCH_WINDOW, Proposal, Refusal, Shard, ShardResponse,
+    Command, IdempotencyFingerprint, PREFETCH_WINDOW, Proposal, Refusal, Shard, ShardResponse, UnixMillis,
 };
 use smallvec::{SmallVec, smallvec};
 
@@ -48,7 +48,7 @@ impl<R> LeaderState<R> {
         while !rest.as_slice().is_empty() {
             let window = &rest.as_slice()[..rest.len().min(PREFETCH_WINDOW)];
             // Check the term and deadline first, so that rejected requests skip the prefetch.
-            let validated: SmallVec<[Result<LogTime, NotExecutedReason>; PREFETCH_WINDOW]> =
+            let validated: SmallVec<[Result<UnixMillis, NotExecutedReason>; PREFETCH_WINDOW]> =
                 window.iter().map(|(request, _)| self.validate(ctx.clock_reading, request)).collect();
             prefetch(engine, window, &validated);
             for (validated, (request, reply)) in validated.into_iter().zip(rest.by_ref()) {
@@ -66,7 +66,11 @@ impl<R> LeaderState<R> {
 
     /// Checks that this leader is ready, and that `request` is addressed to its term and has not expired.
     /// Returns the current log time (see [`super::clock`]).
-    fn validate(&self, reading: ClockReading, request: &LeaderRequest) -> Result<LogTime, NotExecutedReason> {
+    fn validate(
+        &self,
+        reading: ClockReading,
+        request: &LeaderRequest,
+    ) -> Result<UnixMillis, NotExecutedReason> {
         let now = self.now(reading).filter(|_| request.leader_term == self.leader_term);
         let now = now.ok_or(NotExecutedReason::NotLeader)?;
         if request.not_after < now { Err(NotExecutedReason::Expired) } else { Ok(now) }
@@ -78,7 +82,7 @@ impl<R> LeaderState<R> {
         engine: &Shard,
         ctx: &mut CoreContext<'_, R>,
         request: LeaderRequest,
-        now: LogTime,
+        now: UnixMillis,
         reply: R,
     ) {
         let waiter = Waiter { reply_to: reply, not_after: request.not_after };
@@ -89,7 +93,9 @@ impl<R> LeaderState<R> {
             ShardOp::Command(..) if engine.secret().is_none() => {
                 ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::NotLeader));
             }
-            ShardOp::Command(command, key) if command.required_rules_version() > engine.rules_version() => {
+            ShardOp::Command(command, key)
+                if command.required_state_machine_version() > engine.state_machine_version() =>
+            {
                 self.refuse(ctx, key.as_ref(), smallvec![waiter], &Refusal::NotReady);
             }
             ShardOp::Command(command, key_fingerprint) => {
@@ -123,7 +129,7 @@ impl<R> LeaderState<R> {
         ctx: &mut CoreContext<'_, R>,
         command: &Command,
         key: Option<&IdempotencyFingerprint>,
-        (now, sent_at): (LogTime, LogTime),
+        (now, sent_at): (UnixMillis, UnixMillis),
         waiter: Waiter<R>,
     ) -> Option<(Waiter<R>, bool)> {
         let waiter = match key {
@@ -314,7 +320,7 @@ fn is_join(command: &Command) -> bool {
 fn prefetch<R>(
     engine: &Shard,
     requests: &[(LeaderRequest, R)],
-    validated: &[Result<LogTime, NotExecutedReason>],
+    validated: &[Result<UnixMillis, NotExecutedReason>],
 ) {
     let commands = requests.iter().zip(validated).filter_map(|((request, _), validated)| {
         match (&request.op, validated) {

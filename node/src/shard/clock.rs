@@ -5,7 +5,7 @@
 //! quorum's wall clocks. One wrong wall clock therefore cannot shift the expiry of reservations.
 
 use bincode::{Decode, Encode};
-use engine::{LogDuration, LogTime};
+use engine::{DurationMillis, UnixMillis};
 
 /// A reading of this machine's monotonic and wall clocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -52,7 +52,7 @@ pub struct NodeTime {
     pub estimate: Option<LogTimeEstimate>,
     /// The node's wall clock. The leader slews toward it, and starts from it if no node knows log time.
     /// Slewing toward `estimate` instead would drift without bound, because estimates always lag slightly.
-    pub wall: LogTime,
+    pub wall: UnixMillis,
 }
 
 /// An estimate of log time in one leader term.
@@ -64,12 +64,12 @@ pub struct LogTimeEstimate {
     /// The leader's term.
     pub term: u64,
     /// Log time, possibly lagging slightly.
-    pub log_time: LogTime,
+    pub log_time: UnixMillis,
 }
 
 impl NodeTime {
     /// Returns these times advanced by `duration`.
-    pub fn after(self, duration: LogDuration) -> NodeTime {
+    pub fn after(self, duration: DurationMillis) -> NodeTime {
         let estimate = self
             .estimate
             .map(|estimate| LogTimeEstimate { log_time: estimate.log_time.after(duration), ..estimate });
@@ -77,7 +77,7 @@ impl NodeTime {
     }
 
     /// Returns the estimated log time, falling back to the wall clock.
-    pub fn log_time(self) -> LogTime {
+    pub fn log_time(self) -> UnixMillis {
         self.estimate.map_or(self.wall, |estimate| estimate.log_time)
     }
 }
@@ -87,12 +87,12 @@ const SLEW_MAX_PPM: i64 = 1_000;
 /// Period over which an offset is corrected, subject to the slew limit.
 const CORRECTION_PERIOD_MS: i64 = 10_000;
 /// Maximum plausible gap between log time and a wall clock. Beyond it, the wall clock is assumed to be wrong.
-const WALL_CLOCK_GAP_MAX: LogDuration = LogDuration(5_000);
+const WALL_CLOCK_GAP_MAX: DurationMillis = DurationMillis(5_000);
 
 /// A leader's clock. It never goes back or jumps: it is corrected only by slewing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogClock {
-    anchor: LogTime,
+    anchor: UnixMillis,
     anchored_at_ms: u64,
     slew_ppm: i64,
 }
@@ -109,7 +109,7 @@ impl LogClock {
     /// because wall clocks are also validated against it.
     pub fn from_quorum_times(
         reading: ClockReading,
-        last_entry_time: LogTime,
+        last_entry_time: UnixMillis,
         times: &[NodeTime],
     ) -> LogClock {
         // An estimate earlier than the newest entry must be lagging.
@@ -119,7 +119,7 @@ impl LogClock {
             .max()
             .map(|estimate| estimate.log_time.max(last_entry_time));
         let wall = median_wall_clock(times, estimate.unwrap_or(last_entry_time));
-        let correct_lag = |estimate: LogTime| {
+        let correct_lag = |estimate: UnixMillis| {
             wall.filter(|wall| *wall > estimate && wall.since(estimate) <= WALL_CLOCK_GAP_MAX)
         };
         let start = estimate.map(|estimate| correct_lag(estimate).unwrap_or(estimate)).or(wall);
@@ -127,10 +127,10 @@ impl LogClock {
         LogClock { anchor, anchored_at_ms: reading.boot_ms, slew_ppm: 0 }
     }
 
-    pub fn now(&self, reading: ClockReading) -> LogTime {
+    pub fn now(&self, reading: ClockReading) -> UnixMillis {
         let elapsed_ms = reading.boot_ms.saturating_sub(self.anchored_at_ms);
         let slewed_ms = i128::from(elapsed_ms) * i128::from(1_000_000 + self.slew_ppm) / 1_000_000;
-        self.anchor.after(LogDuration(u64::try_from(slewed_ms).unwrap_or(0)))
+        self.anchor.after(DurationMillis(u64::try_from(slewed_ms).unwrap_or(0)))
     }
 
     /// Returns the earliest [`ClockReading::boot_ms`] that [`LogClock::now`] can convert. All earlier
@@ -141,11 +141,11 @@ impl LogClock {
 
     /// Slews toward the lower median of the plausible wall clocks, by at most [`SLEW_MAX_PPM`]. Returns the
     /// difference between the earliest and latest wall clock.
-    pub fn slew_toward_median(&mut self, reading: ClockReading, times: &[NodeTime]) -> LogDuration {
+    pub fn slew_toward_median(&mut self, reading: ClockReading, times: &[NodeTime]) -> DurationMillis {
         let now = self.now(reading);
         *self = LogClock { anchor: now, anchored_at_ms: reading.boot_ms, slew_ppm: 0 };
         let walls = times.iter().map(|time| time.wall);
-        let Some(median) = median_wall_clock(times, now) else { return LogDuration(0) };
+        let Some(median) = median_wall_clock(times, now) else { return DurationMillis(0) };
         let offset_ms = i128::from(median.0) - i128::from(now.0);
         let ideal_ppm = offset_ms * 1_000_000 / i128::from(CORRECTION_PERIOD_MS);
         let limit = i128::from(SLEW_MAX_PPM);
@@ -160,17 +160,17 @@ impl LogClock {
 /// A clock far behind log time is ignored. Otherwise it would hold log time back, and the next leader would
 /// jump forward. If most clocks are far behind, however, log time itself must be ahead because several clocks
 /// were once wrong. All clocks then count.
-fn median_wall_clock(times: &[NodeTime], log_time: LogTime) -> Option<LogTime> {
+fn median_wall_clock(times: &[NodeTime], log_time: UnixMillis) -> Option<UnixMillis> {
     let walls = times.iter().map(|time| time.wall);
-    let is_behind = |wall: &LogTime| log_time.since(*wall) > WALL_CLOCK_GAP_MAX;
+    let is_behind = |wall: &UnixMillis| log_time.since(*wall) > WALL_CLOCK_GAP_MAX;
     if walls.clone().filter(is_behind).count() * 2 > times.len() {
         return lower_median(walls);
     }
     lower_median(walls.filter(|wall| !is_behind(wall)))
 }
 
-fn lower_median(times: impl Iterator<Item = LogTime>) -> Option<LogTime> {
-    let mut sorted: Vec<LogTime> = times.collect();
+fn lower_median(times: impl Iterator<Item = UnixMillis>) -> Option<UnixMillis> {
+    let mut sorted: Vec<UnixMillis> = times.collect();
     sorted.sort_unstable();
     sorted.get(sorted.len().saturating_sub(1) / 2).copied()
 }
@@ -185,27 +185,27 @@ mod tests {
         ClockReading { boot_ms, ..ClockReading::default() }
     }
 
-    fn wall_clock_only(wall: LogTime) -> NodeTime {
+    fn wall_clock_only(wall: UnixMillis) -> NodeTime {
         NodeTime { estimate: None, wall }
     }
 
     fn with_estimate(term: u64, log_time: u64, wall: u64) -> NodeTime {
         NodeTime {
-            estimate: Some(LogTimeEstimate { term, log_time: LogTime(log_time) }),
-            wall: LogTime(wall),
+            estimate: Some(LogTimeEstimate { term, log_time: UnixMillis(log_time) }),
+            wall: UnixMillis(wall),
         }
     }
 
     #[test]
     fn lagging_estimates_cause_no_drift() {
         let start = 1_000 * DAY_MS;
-        let mut clock = LogClock::from_quorum_times(reading_at(0), LogTime(start), &[]);
+        let mut clock = LogClock::from_quorum_times(reading_at(0), UnixMillis(start), &[]);
         for boot_ms in (0..DAY_MS).step_by(5_000) {
             let now = clock.now(reading_at(boot_ms));
             let lagging = with_estimate(1, now.0 - 10, start + boot_ms);
             clock.slew_toward_median(
                 reading_at(boot_ms),
-                &[wall_clock_only(LogTime(start + boot_ms)), lagging, lagging],
+                &[wall_clock_only(UnixMillis(start + boot_ms)), lagging, lagging],
             );
         }
         let error = clock.now(reading_at(DAY_MS)).0.abs_diff(start + DAY_MS);
@@ -214,10 +214,10 @@ mod tests {
 
     #[test]
     fn single_wrong_wall_clock_is_ignored() {
-        let correct = LogTime(1_000 * DAY_MS);
+        let correct = UnixMillis(1_000 * DAY_MS);
         for wrong in [correct.0 - DAY_MS, correct.0 + DAY_MS] {
-            let times = [correct, LogTime(wrong), correct].map(wall_clock_only);
-            let clock = LogClock::from_quorum_times(reading_at(5), LogTime(0), &times);
+            let times = [correct, UnixMillis(wrong), correct].map(wall_clock_only);
+            let clock = LogClock::from_quorum_times(reading_at(5), UnixMillis(0), &times);
             assert_eq!(clock.now(reading_at(5)), correct);
         }
     }
@@ -226,23 +226,23 @@ mod tests {
     fn anchor_is_never_before_newest_entry() {
         let clock = LogClock::from_quorum_times(
             reading_at(0),
-            LogTime(50),
-            &[LogTime(40), LogTime(90)].map(wall_clock_only),
+            UnixMillis(50),
+            &[UnixMillis(40), UnixMillis(90)].map(wall_clock_only),
         );
-        assert_eq!(clock.now(reading_at(0)), LogTime(50));
-        assert_eq!(clock.now(reading_at(7)), LogTime(57));
+        assert_eq!(clock.now(reading_at(0)), UnixMillis(50));
+        assert_eq!(clock.now(reading_at(7)), UnixMillis(57));
     }
 
     #[test]
     fn slewing_is_continuous_and_bounded() {
-        let mut clock = LogClock::from_quorum_times(reading_at(0), LogTime(1_000_000), &[]);
-        clock.slew_toward_median(reading_at(0), &[wall_clock_only(LogTime(1_000_000 + DAY_MS))]);
-        assert_eq!(clock.now(reading_at(0)), LogTime(1_000_000));
-        assert_eq!(clock.now(reading_at(100_000)), LogTime(1_100_100));
+        let mut clock = LogClock::from_quorum_times(reading_at(0), UnixMillis(1_000_000), &[]);
+        clock.slew_toward_median(reading_at(0), &[wall_clock_only(UnixMillis(1_000_000 + DAY_MS))]);
+        assert_eq!(clock.now(reading_at(0)), UnixMillis(1_000_000));
+        assert_eq!(clock.now(reading_at(100_000)), UnixMillis(1_100_100));
         let before = clock.now(reading_at(100_000));
-        clock.slew_toward_median(reading_at(100_000), &[wall_clock_only(LogTime(0))]);
+        clock.slew_toward_median(reading_at(100_000), &[wall_clock_only(UnixMillis(0))]);
         assert_eq!(clock.now(reading_at(100_000)), before);
-        assert_eq!(clock.now(reading_at(200_000)), before.after(LogDuration(99_900)));
+        assert_eq!(clock.now(reading_at(200_000)), before.after(DurationMillis(99_900)));
     }
 
     #[test]
@@ -252,31 +252,31 @@ mod tests {
             with_estimate(3, 9_000, 0),
             with_estimate(4, 5_000, day_ahead),
             with_estimate(4, 4_000, 4_500),
-            wall_clock_only(LogTime(DAY_MS)),
+            wall_clock_only(UnixMillis(DAY_MS)),
         ];
         assert_eq!(
-            LogClock::from_quorum_times(reading_at(0), LogTime(0), &times).now(reading_at(0)),
-            LogTime(5_000)
+            LogClock::from_quorum_times(reading_at(0), UnixMillis(0), &times).now(reading_at(0)),
+            UnixMillis(5_000)
         );
         assert_eq!(
-            LogClock::from_quorum_times(reading_at(0), LogTime(5_001), &times).now(reading_at(0)),
-            LogTime(5_001)
+            LogClock::from_quorum_times(reading_at(0), UnixMillis(5_001), &times).now(reading_at(0)),
+            UnixMillis(5_001)
         );
     }
 
     #[test]
     fn wall_clocks_correct_only_small_lag() {
         let start_time = |times: &[NodeTime]| {
-            LogClock::from_quorum_times(reading_at(0), LogTime(0), times).now(reading_at(0)).0
+            LogClock::from_quorum_times(reading_at(0), UnixMillis(0), times).now(reading_at(0)).0
         };
-        assert_eq!(start_time(&[with_estimate(4, 5_000, 9_000), wall_clock_only(LogTime(9_010))]), 9_000);
+        assert_eq!(start_time(&[with_estimate(4, 5_000, 9_000), wall_clock_only(UnixMillis(9_010))]), 9_000);
         assert_eq!(
-            start_time(&[with_estimate(4, 5_000, 9_000), wall_clock_only(LogTime(4_000))]),
+            start_time(&[with_estimate(4, 5_000, 9_000), wall_clock_only(UnixMillis(4_000))]),
             5_000,
             "the earlier of two clocks counts"
         );
         assert_eq!(
-            start_time(&[with_estimate(4, 5_000, DAY_MS), wall_clock_only(LogTime(DAY_MS))]),
+            start_time(&[with_estimate(4, 5_000, DAY_MS), wall_clock_only(UnixMillis(DAY_MS))]),
             5_000,
             "an offset this large is not lag"
         );
@@ -285,7 +285,7 @@ mod tests {
     /// The only estimate lags by six seconds, and the newest log entry by two.
     #[test]
     fn newest_entry_overrides_older_estimate() {
-        let (newest, now) = (LogTime(12_000), LogTime(14_000));
+        let (newest, now) = (UnixMillis(12_000), UnixMillis(14_000));
         let clock = LogClock::from_quorum_times(
             reading_at(0),
             newest,
@@ -296,42 +296,44 @@ mod tests {
 
     #[test]
     fn anchor_ignores_wall_clock_far_behind() {
-        let (newest, now) = (LogTime(2 * DAY_MS), LogTime(2 * DAY_MS + 7_000));
+        let (newest, now) = (UnixMillis(2 * DAY_MS), UnixMillis(2 * DAY_MS + 7_000));
         let start_time =
             |times: &[NodeTime]| LogClock::from_quorum_times(reading_at(0), newest, times).now(reading_at(0));
         assert_eq!(
-            start_time(&[wall_clock_only(LogTime(DAY_MS)), wall_clock_only(now)]),
+            start_time(&[wall_clock_only(UnixMillis(DAY_MS)), wall_clock_only(now)]),
             now,
             "the shard was only idle"
         );
-        let stale_estimate =
-            NodeTime { estimate: Some(LogTimeEstimate { term: 4, log_time: newest }), wall: LogTime(DAY_MS) };
+        let stale_estimate = NodeTime {
+            estimate: Some(LogTimeEstimate { term: 4, log_time: newest }),
+            wall: UnixMillis(DAY_MS),
+        };
         assert_eq!(
-            start_time(&[stale_estimate, wall_clock_only(LogTime(now.0 - 3_000))]),
-            LogTime(now.0 - 3_000),
+            start_time(&[stale_estimate, wall_clock_only(UnixMillis(now.0 - 3_000))]),
+            UnixMillis(now.0 - 3_000),
             "the estimate lagged"
         );
-        let slightly_behind = LogTime(newest.0 - WALL_CLOCK_GAP_MAX.0);
+        let slightly_behind = UnixMillis(newest.0 - WALL_CLOCK_GAP_MAX.0);
         assert_eq!(
             start_time(&[wall_clock_only(slightly_behind), wall_clock_only(now)]),
             newest,
             "the earlier plausible clock counts"
         );
-        let three = [LogTime(DAY_MS), now, LogTime(3 * DAY_MS)].map(wall_clock_only);
+        let three = [UnixMillis(DAY_MS), now, UnixMillis(3 * DAY_MS)].map(wall_clock_only);
         assert_eq!(start_time(&three), now);
     }
 
     #[test]
     fn log_time_ahead_of_most_wall_clocks_keeps_advancing() {
-        let newest = LogTime(2 * DAY_MS);
+        let newest = UnixMillis(2 * DAY_MS);
         for times in [&[DAY_MS, DAY_MS][..], &[DAY_MS, DAY_MS, 3 * DAY_MS], &[DAY_MS]] {
-            let times: Vec<NodeTime> = times.iter().map(|&time| wall_clock_only(LogTime(time))).collect();
+            let times: Vec<NodeTime> = times.iter().map(|&time| wall_clock_only(UnixMillis(time))).collect();
             let mut clock = LogClock::from_quorum_times(reading_at(0), newest, &times);
             assert_eq!(clock.now(reading_at(0)), newest);
             clock.slew_toward_median(reading_at(0), &times);
             assert_eq!(
                 clock.now(reading_at(1_000)),
-                newest.after(LogDuration(999)),
+                newest.after(DurationMillis(999)),
                 "the clock advances, slewed down"
             );
         }
@@ -339,11 +341,11 @@ mod tests {
 
     #[test]
     fn slewing_ignores_wall_clock_far_behind() {
-        let mut clock = LogClock::from_quorum_times(reading_at(0), LogTime(2 * DAY_MS), &[]);
+        let mut clock = LogClock::from_quorum_times(reading_at(0), UnixMillis(2 * DAY_MS), &[]);
         clock.slew_toward_median(
             reading_at(0),
-            &[wall_clock_only(LogTime(DAY_MS)), wall_clock_only(LogTime(2 * DAY_MS))],
+            &[wall_clock_only(UnixMillis(DAY_MS)), wall_clock_only(UnixMillis(2 * DAY_MS))],
         );
-        assert_eq!(clock.now(reading_at(100_000)), LogTime(2 * DAY_MS + 100_000));
+        assert_eq!(clock.now(reading_at(100_000)), UnixMillis(2 * DAY_MS + 100_000));
     }
 }

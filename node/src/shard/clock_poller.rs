@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use engine::{LogDuration, LogTime, ShardId, codec};
+use engine::{DurationMillis, ShardId, UnixMillis, codec};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use raft::members::SharedMembership;
@@ -21,7 +21,7 @@ const QUORUM_TIMEOUT: Duration = Duration::from_millis(300);
 const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(30);
 
 /// Maximum round-trip time of a usable response, which bounds its staleness.
-const RTT_MAX: LogDuration = LogDuration(300);
+const RTT_MAX: DurationMillis = DurationMillis(300);
 
 /// Client that reads the clocks of a shard's voters.
 #[derive(Clone, Debug)]
@@ -70,14 +70,14 @@ impl ClockPoller {
         // Advance each sample by the time since it was received.
         let now_ms = ClockReading::now().boot_ms;
         let advance = |(time, received_at): (NodeTime, ClockReading)| {
-            time.after(LogDuration(now_ms.saturating_sub(received_at.boot_ms)))
+            time.after(DurationMillis(now_ms.saturating_sub(received_at.boot_ms)))
         };
         members.is_quorum(&responded).then(|| samples.into_iter().map(advance).collect())
     }
 
     /// Returns the log time reported by the leader of `leader_term`, which may lag by up to the round-trip
     /// time. Returns `None` if that node does not respond in time, or reports no time for that term.
-    pub async fn poll_leader(&self, leader_term: LeaderTerm) -> Option<LogTime> {
+    pub async fn poll_leader(&self, leader_term: LeaderTerm) -> Option<UnixMillis> {
         let estimate = self.fetch(leader_term.node, Instant::now() + QUORUM_TIMEOUT).await?.estimate?;
         (estimate.term == leader_term.term).then_some(estimate.log_time)
     }
@@ -93,8 +93,8 @@ impl ClockPoller {
         let received_at = ClockReading::now();
         adjust_for_rtt(
             codec::decode(&response).ok()?,
-            LogDuration(received_at.boot_ms.saturating_sub(sent_at.boot_ms)),
-            LogTime(received_at.wall_ms),
+            DurationMillis(received_at.boot_ms.saturating_sub(sent_at.boot_ms)),
+            UnixMillis(received_at.wall_ms),
         )
     }
 }
@@ -109,7 +109,7 @@ impl ClockPoller {
 ///
 /// The call's timeout cannot replace the check of `rtt`: after this process is paused, the response and the
 /// timeout become ready together.
-fn adjust_for_rtt(response: NodeTime, rtt: LogDuration, local_wall: LogTime) -> Option<NodeTime> {
+fn adjust_for_rtt(response: NodeTime, rtt: DurationMillis, local_wall: UnixMillis) -> Option<NodeTime> {
     let possible_wall = response.wall..=response.wall.after(rtt);
     let wall = if possible_wall.contains(&local_wall) { local_wall } else { response.wall };
     (rtt <= RTT_MAX).then_some(NodeTime { wall, ..response })
@@ -121,34 +121,34 @@ mod tests {
     use crate::shard::clock::LogTimeEstimate;
 
     const RESPONSE: NodeTime = NodeTime {
-        estimate: Some(LogTimeEstimate { term: 1, log_time: LogTime(5_000) }),
-        wall: LogTime(5_000),
+        estimate: Some(LogTimeEstimate { term: 1, log_time: UnixMillis(5_000) }),
+        wall: UnixMillis(5_000),
     };
 
     #[test]
     fn response_is_kept_unless_too_slow() {
-        for local_wall in [LogTime(4_999), LogTime(5_301)] {
+        for local_wall in [UnixMillis(4_999), UnixMillis(5_301)] {
             assert_eq!(
-                adjust_for_rtt(RESPONSE, LogDuration(20), local_wall),
+                adjust_for_rtt(RESPONSE, DurationMillis(20), local_wall),
                 Some(RESPONSE),
                 "the one-way delay is unknown"
             );
             assert_eq!(adjust_for_rtt(RESPONSE, RTT_MAX, local_wall), Some(RESPONSE));
-            assert_eq!(adjust_for_rtt(RESPONSE, LogDuration(RTT_MAX.0 + 1), local_wall), None);
+            assert_eq!(adjust_for_rtt(RESPONSE, DurationMillis(RTT_MAX.0 + 1), local_wall), None);
         }
     }
 
     #[test]
     fn wall_clocks_within_rtt_count_as_equal() {
         let wall = |local_wall| {
-            adjust_for_rtt(RESPONSE, LogDuration(130), LogTime(local_wall))
+            adjust_for_rtt(RESPONSE, DurationMillis(130), UnixMillis(local_wall))
                 .expect("within the RTT limit")
                 .wall
                 .0
         };
         assert_eq!([4_999, 5_000, 5_130, 5_131].map(wall), [5_000, 5_000, 5_130, 5_000]);
         assert_eq!(
-            adjust_for_rtt(RESPONSE, LogDuration(130), LogTime(5_130)).and_then(|time| time.estimate),
+            adjust_for_rtt(RESPONSE, DurationMillis(130), UnixMillis(5_130)).and_then(|time| time.estimate),
             RESPONSE.estimate
         );
     }

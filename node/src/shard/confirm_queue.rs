@@ -7,7 +7,7 @@
 //! A forwarded request skips this queue if the forwarding node still voted for this leader after receiving
 //! the request, and the two nodes form a quorum.
 
-use engine::LogTime;
+use engine::UnixMillis;
 
 use super::inflight_keys::Waiter;
 use super::request::LeaderReply;
@@ -82,7 +82,7 @@ impl<R> ConfirmQueue<R> {
     }
 
     /// Removes the replies whose deadline has passed.
-    pub(super) fn take_expired(&mut self, now: LogTime) -> Vec<PendingReply<R>> {
+    pub(super) fn take_expired(&mut self, now: UnixMillis) -> Vec<PendingReply<R>> {
         let is_expired = |pending: &mut PendingReply<R>| pending.waiter.not_after < now;
         self.current_round_replies
             .extract_if(.., is_expired)

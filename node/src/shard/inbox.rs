@@ -226,7 +226,7 @@ fn lock_ignoring_poison<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 #[cfg(test)]
 mod tests {
-    use engine::{LogTime, Query, ReservationId};
+    use engine::{Query, ReservationId, UnixMillis};
 
     use super::*;
     use crate::shard::request::{LeaderTerm, ShardOp};
@@ -234,8 +234,8 @@ mod tests {
     fn numbered_request(number: usize) -> (LeaderRequest, ReplyTo) {
         let op = ShardOp::Query(Query::Reservation(ReservationId::default(), None));
         let leader_term = LeaderTerm { term: 1, node: 1 };
-        let not_after = LogTime(number as u64);
-        (LeaderRequest { op, leader_term, sent_at: LogTime(0), not_after }, ReplyTo::local().0)
+        let not_after = UnixMillis(number as u64);
+        (LeaderRequest { op, leader_term, sent_at: UnixMillis(0), not_after }, ReplyTo::local().0)
     }
 
     fn request_numbers(requests: &[(LeaderRequest, ReplyTo)]) -> impl Iterator<Item = usize> {

@@ -79,7 +79,7 @@ impl<R> InflightBatches<R> {
     }
 
     /// Removes the waiters without an idempotency key whose deadline has passed.
-    pub(super) fn take_expired(&mut self, now: engine::LogTime) -> Vec<Waiter<R>> {
+    pub(super) fn take_expired(&mut self, now: engine::UnixMillis) -> Vec<Waiter<R>> {
         let metas = self.by_nonce.values_mut().flat_map(|inflight| &mut inflight.metas);
         metas.filter_map(|meta| meta.waiter.take_if(|waiter| waiter.not_after < now)).collect()
     }

@@ -3,7 +3,7 @@
 
 use std::collections::hash_map::Entry;
 
-use engine::{IdempotencyFingerprint, LogTime};
+use engine::{IdempotencyFingerprint, UnixMillis};
 use smallvec::{SmallVec, smallvec};
 
 use super::prehashed::PrehashedMap;
@@ -15,7 +15,7 @@ pub(super) const WAITERS_PER_KEY_MAX: usize = 16;
 #[derive(Debug)]
 pub(super) struct Waiter<R> {
     pub(super) reply_to: R,
-    pub(super) not_after: LogTime,
+    pub(super) not_after: UnixMillis,
 }
 
 /// Waiters for one result. There is usually exactly one.
@@ -37,7 +37,7 @@ pub(super) enum JoinResult<R> {
 pub(super) struct InflightKeys<R> {
     by_key_hash: PrehashedMap<[u8; 16], KeyEntry<R>>,
     /// Lower bound on the waiters' deadlines, used to skip expiry scans.
-    earliest_deadline: LogTime,
+    earliest_deadline: UnixMillis,
 }
 
 #[derive(Debug)]
@@ -48,7 +48,7 @@ struct KeyEntry<R> {
 
 impl<R> Default for InflightKeys<R> {
     fn default() -> InflightKeys<R> {
-        InflightKeys { by_key_hash: PrehashedMap::default(), earliest_deadline: LogTime::NEVER }
+        InflightKeys { by_key_hash: PrehashedMap::default(), earliest_deadline: UnixMillis::NEVER }
     }
 }
 
@@ -83,18 +83,18 @@ impl<R> InflightKeys<R> {
     }
 
     /// Removes the waiters whose deadline has passed. Their keys stay in flight.
-    pub(super) fn take_expired(&mut self, now: LogTime) -> Vec<Waiter<R>> {
+    pub(super) fn take_expired(&mut self, now: UnixMillis) -> Vec<Waiter<R>> {
         let mut expired = Vec::new();
         if now <= self.earliest_deadline {
             return expired;
         }
-        self.earliest_deadline = LogTime::NEVER;
+        self.earliest_deadline = UnixMillis::NEVER;
         for entry in self.by_key_hash.values_mut() {
             while let Some(index) = entry.waiters.iter().position(|waiter| waiter.not_after < now) {
                 expired.push(entry.waiters.remove(index));
             }
             let deadlines = entry.waiters.iter().map(|waiter| waiter.not_after);
-            self.earliest_deadline = deadlines.fold(self.earliest_deadline, LogTime::min);
+            self.earliest_deadline = deadlines.fold(self.earliest_deadline, UnixMillis::min);
         }
         expired
     }
@@ -113,12 +113,12 @@ mod tests {
         let mut keys = InflightKeys::default();
         for (scope, deadline) in [(1, 30), (2, 40), (1, 10), (3, 20)] {
             let key = IdempotencyFingerprint { scope_hash: [scope; 16], request_hash: [0; 16] };
-            keys.join(&key, Waiter { reply_to: deadline, not_after: LogTime(deadline) });
+            keys.join(&key, Waiter { reply_to: deadline, not_after: UnixMillis(deadline) });
         }
         for deadline in [10, 20, 30, 40] {
-            assert!(keys.take_expired(LogTime(deadline)).is_empty());
+            assert!(keys.take_expired(UnixMillis(deadline)).is_empty());
             let expired: Vec<_> =
-                keys.take_expired(LogTime(deadline + 1)).iter().map(|waiter| waiter.reply_to).collect();
+                keys.take_expired(UnixMillis(deadline + 1)).iter().map(|waiter| waiter.reply_to).collect();
             assert_eq!(expired, [deadline]);
         }
     }

@@ -6,12 +6,12 @@
 //! earlier. It does not know what previous leaders refused, so it also rejects every request that has an
 //! idempotency key and was sent before the leader's term began.
 
-use engine::{LogDuration, LogTime};
+use engine::{DurationMillis, UnixMillis};
 
 use super::prehashed::PrehashedMap;
 
 /// Maximum time for which a sent request stays valid, regardless of the caller's deadline.
-pub const SENT_REQUEST_TTL: LogDuration = LogDuration(10_000);
+pub const SENT_REQUEST_TTL: DurationMillis = DurationMillis(10_000);
 
 /// Maximum keys per generation. Two generations take about 13 MB. At 100,000 refusals per second a generation
 /// lasts two seconds, longer than most requests are in transit.
@@ -21,17 +21,17 @@ const KEYS_PER_GENERATION_MAX: usize = 200_000;
 /// are rejected. Eviction can therefore reject a harmless old request, but never admits a delayed duplicate.
 #[derive(Debug, Default)]
 pub(super) struct RefusedKeyFence {
-    current_generation: PrehashedMap<[u8; 16], LogTime>,
-    previous_generation: PrehashedMap<[u8; 16], LogTime>,
+    current_generation: PrehashedMap<[u8; 16], UnixMillis>,
+    previous_generation: PrehashedMap<[u8; 16], UnixMillis>,
     /// Start of the current generation.
-    rotated_at: LogTime,
+    rotated_at: UnixMillis,
     /// Start of the previous generation. Requests sent earlier are rejected regardless of key.
-    reject_all_before: LogTime,
+    reject_all_before: UnixMillis,
 }
 
 impl RefusedKeyFence {
     /// Records that an idempotency key was refused at `now`, which must never decrease.
-    pub(super) fn record_refusal(&mut self, key_hash: [u8; 16], now: LogTime) {
+    pub(super) fn record_refusal(&mut self, key_hash: [u8; 16], now: UnixMillis) {
         if self.current_generation.len() >= KEYS_PER_GENERATION_MAX
             || now.since(self.rotated_at) > SENT_REQUEST_TTL
         {
@@ -41,7 +41,7 @@ impl RefusedKeyFence {
     }
 
     /// Evicts the previous generation. All of its refusals are no later than the new cutoff time.
-    fn rotate(&mut self, now: LogTime) {
+    fn rotate(&mut self, now: UnixMillis) {
         // Reuse the allocation to avoid repeated rehashing as the map grows.
         std::mem::swap(&mut self.previous_generation, &mut self.current_generation);
         self.current_generation.clear();
@@ -51,12 +51,12 @@ impl RefusedKeyFence {
     }
 
     /// Fences all requests sent before `now`, the start of the leader term.
-    pub(super) fn start_term(&mut self, now: LogTime) {
+    pub(super) fn start_term(&mut self, now: UnixMillis) {
         (self.rotated_at, self.reject_all_before) = (now, now);
     }
 
     /// Returns whether the key was, or may have been, refused at or after `sent_at`.
-    pub(super) fn is_fenced(&self, key_hash: &[u8; 16], sent_at: LogTime) -> bool {
+    pub(super) fn is_fenced(&self, key_hash: &[u8; 16], sent_at: UnixMillis) -> bool {
         #[cfg(feature = "injected-bugs")]
         if engine::injected_bugs::is_active(engine::injected_bugs::Bug::DelayedDuplicate) {
             return false;
@@ -79,53 +79,53 @@ mod tests {
     #[test]
     fn fences_only_earlier_sends() {
         let mut fence = RefusedKeyFence::default();
-        fence.record_refusal([1; 16], LogTime(100_000));
-        assert!(fence.is_fenced(&[1; 16], LogTime(99_999)));
-        assert!(fence.is_fenced(&[1; 16], LogTime(100_000)));
-        assert!(!fence.is_fenced(&[1; 16], LogTime(100_001)));
-        assert!(!fence.is_fenced(&[2; 16], LogTime(1)));
-        fence.record_refusal([2; 16], LogTime(100_000 + SENT_REQUEST_TTL.0));
-        assert!(fence.is_fenced(&[1; 16], LogTime(99_999)));
+        fence.record_refusal([1; 16], UnixMillis(100_000));
+        assert!(fence.is_fenced(&[1; 16], UnixMillis(99_999)));
+        assert!(fence.is_fenced(&[1; 16], UnixMillis(100_000)));
+        assert!(!fence.is_fenced(&[1; 16], UnixMillis(100_001)));
+        assert!(!fence.is_fenced(&[2; 16], UnixMillis(1)));
+        fence.record_refusal([2; 16], UnixMillis(100_000 + SENT_REQUEST_TTL.0));
+        assert!(fence.is_fenced(&[1; 16], UnixMillis(99_999)));
     }
 
     #[test]
     fn fences_send_at_rotation_time() {
         let mut fence = RefusedKeyFence::default();
-        fence.start_term(LogTime(100_000));
-        fence.record_refusal([1; 16], LogTime(100_005));
-        fence.rotate(LogTime(100_005));
-        assert!(fence.is_fenced(&[1; 16], LogTime(100_005)));
-        assert!(!fence.is_fenced(&[1; 16], LogTime(100_006)));
+        fence.start_term(UnixMillis(100_000));
+        fence.record_refusal([1; 16], UnixMillis(100_005));
+        fence.rotate(UnixMillis(100_005));
+        assert!(fence.is_fenced(&[1; 16], UnixMillis(100_005)));
+        assert!(!fence.is_fenced(&[1; 16], UnixMillis(100_006)));
     }
 
     #[test]
     fn fences_all_sends_before_term() {
         let mut fence = RefusedKeyFence::default();
-        fence.start_term(LogTime(100_000));
-        assert!(fence.is_fenced(&[1; 16], LogTime(99_999)));
-        assert!(!fence.is_fenced(&[1; 16], LogTime(100_000)));
+        fence.start_term(UnixMillis(100_000));
+        assert!(fence.is_fenced(&[1; 16], UnixMillis(99_999)));
+        assert!(!fence.is_fenced(&[1; 16], UnixMillis(100_000)));
     }
 
     #[test]
     fn evicted_keys_stay_fenced() {
         let mut fence = RefusedKeyFence::default();
-        fence.record_refusal([1; 16], LogTime(100_000));
-        let much_later = LogTime(100_003 + 4 * SENT_REQUEST_TTL.0);
-        fence.record_refusal([3; 16], LogTime(100_002 + 2 * SENT_REQUEST_TTL.0));
+        fence.record_refusal([1; 16], UnixMillis(100_000));
+        let much_later = UnixMillis(100_003 + 4 * SENT_REQUEST_TTL.0);
+        fence.record_refusal([3; 16], UnixMillis(100_002 + 2 * SENT_REQUEST_TTL.0));
         fence.record_refusal([3; 16], much_later);
         assert!(
             !fence.current_generation.contains_key(&[1; 16])
                 && !fence.previous_generation.contains_key(&[1; 16])
         );
-        assert!(fence.is_fenced(&[1; 16], LogTime(99_999)));
-        assert!(!fence.is_fenced(&[1; 16], LogTime(much_later.0 - SENT_REQUEST_TTL.0)));
+        assert!(fence.is_fenced(&[1; 16], UnixMillis(99_999)));
+        assert!(!fence.is_fenced(&[1; 16], UnixMillis(much_later.0 - SENT_REQUEST_TTL.0)));
     }
 
     #[test]
     fn refusal_flood_is_bounded_and_fenced() {
         let mut fence = RefusedKeyFence::default();
         let key_count = 3 * KEYS_PER_GENERATION_MAX;
-        let refused_at = |number: usize| LogTime(100_000 + number as u64 / 100);
+        let refused_at = |number: usize| UnixMillis(100_000 + number as u64 / 100);
         for number in 0..key_count {
             fence.record_refusal(key_hash(number), refused_at(number));
         }
@@ -133,7 +133,7 @@ mod tests {
             fence.current_generation.len() + fence.previous_generation.len() <= 2 * KEYS_PER_GENERATION_MAX
         );
         for number in 0..key_count {
-            let sent_at = LogTime(refused_at(number).0 - 1);
+            let sent_at = UnixMillis(refused_at(number).0 - 1);
             assert!(fence.is_fenced(&key_hash(number), sent_at), "key {number}");
         }
         assert!(

@@ -7,14 +7,14 @@
 //! Batch timestamps are not used as samples: a batch may have waited in a log for an unknown time while there
 //! was no quorum or this node was down.
 
-use engine::{LogDuration, LogTime};
+use engine::{DurationMillis, UnixMillis};
 
 use super::clock::{ClockReading, LogTimeEstimate};
 use super::request::LeaderTerm;
 
 /// Length of a sample window. A sample counts for up to two windows, and the estimate expires after one
 /// window without samples. The leader's clock runs at most 0.1% fast or slow, so the error is within 20 ms.
-const SAMPLE_WINDOW: LogDuration = LogDuration(10_000);
+const SAMPLE_WINDOW: DurationMillis = DurationMillis(10_000);
 
 /// Estimate of the clock of the latest known leader term.
 #[derive(Clone, Copy, Debug, Default)]
@@ -29,19 +29,19 @@ pub(super) struct LeaderClockEstimate {
 
 #[derive(Clone, Copy, Debug)]
 struct ClockSample {
-    log_time: LogTime,
+    log_time: UnixMillis,
     received_at_ms: u64,
 }
 
 impl ClockSample {
-    fn extrapolate(self, boot_ms: u64) -> LogTime {
-        self.log_time.after(LogDuration(boot_ms.saturating_sub(self.received_at_ms)))
+    fn extrapolate(self, boot_ms: u64) -> UnixMillis {
+        self.log_time.after(DurationMillis(boot_ms.saturating_sub(self.received_at_ms)))
     }
 }
 
 impl LeaderClockEstimate {
     /// Records a log time reported by the leader of `leader_term`, or by this node as it steps down.
-    pub(super) fn record(&mut self, reading: ClockReading, leader_term: LeaderTerm, log_time: LogTime) {
+    pub(super) fn record(&mut self, reading: ClockReading, leader_term: LeaderTerm, log_time: UnixMillis) {
         if self.leader_term.is_some_and(|current| leader_term < current) {
             return;
         }
@@ -70,7 +70,7 @@ impl LeaderClockEstimate {
         &self,
         leader_term: LeaderTerm,
         reading: ClockReading,
-        max_age: LogDuration,
+        max_age: DurationMillis,
     ) -> bool {
         self.leader_term == Some(leader_term)
             && reading.boot_ms.saturating_sub(self.last_sample_ms) < max_age.0
@@ -111,7 +111,7 @@ mod tests {
     fn estimate_expires_without_samples() {
         let mut estimate = LeaderClockEstimate::default();
         assert_eq!(estimated_ms(&estimate, 1), None);
-        estimate.record(reading_at(10), FIRST_TERM, LogTime(5_000));
+        estimate.record(reading_at(10), FIRST_TERM, UnixMillis(5_000));
         assert_eq!(estimated_ms(&estimate, 1_010), Some(6_000));
         assert_eq!(estimated_ms(&estimate, 10_010), Some(15_000));
         assert_eq!(estimated_ms(&estimate, 10_011), None);
@@ -120,18 +120,18 @@ mod tests {
     #[test]
     fn delayed_sample_is_ignored() {
         let mut estimate = LeaderClockEstimate::default();
-        estimate.record(reading_at(10), FIRST_TERM, LogTime(5_000));
-        estimate.record(reading_at(3_000), FIRST_TERM, LogTime(5_100));
+        estimate.record(reading_at(10), FIRST_TERM, UnixMillis(5_000));
+        estimate.record(reading_at(3_000), FIRST_TERM, UnixMillis(5_100));
         assert_eq!(estimated_ms(&estimate, 3_010), Some(8_000));
-        estimate.record(reading_at(3_020), FIRST_TERM, LogTime(8_050));
+        estimate.record(reading_at(3_020), FIRST_TERM, UnixMillis(8_050));
         assert_eq!(estimated_ms(&estimate, 3_020), Some(8_050));
     }
 
     #[test]
     fn long_gap_discards_old_samples() {
         let mut estimate = LeaderClockEstimate::default();
-        estimate.record(reading_at(10), FIRST_TERM, LogTime(5_000));
-        let slower = LogTime(5_000 + 3_600_000 - 3_600);
+        estimate.record(reading_at(10), FIRST_TERM, UnixMillis(5_000));
+        let slower = UnixMillis(5_000 + 3_600_000 - 3_600);
         estimate.record(reading_at(3_600_010), FIRST_TERM, slower);
         assert_eq!(estimated_ms(&estimate, 3_600_010), Some(slower.0));
     }
@@ -139,10 +139,13 @@ mod tests {
     #[test]
     fn latest_term_wins() {
         let mut estimate = LeaderClockEstimate::default();
-        estimate.record(reading_at(10), FIRST_TERM, LogTime(5_000));
-        estimate.record(reading_at(20), SECOND_TERM, LogTime(4_000));
-        estimate.record(reading_at(20), FIRST_TERM, LogTime(6_000));
-        assert_eq!(estimate.now(reading_at(20)), Some(LogTimeEstimate { term: 2, log_time: LogTime(4_000) }));
+        estimate.record(reading_at(10), FIRST_TERM, UnixMillis(5_000));
+        estimate.record(reading_at(20), SECOND_TERM, UnixMillis(4_000));
+        estimate.record(reading_at(20), FIRST_TERM, UnixMillis(6_000));
+        assert_eq!(
+            estimate.now(reading_at(20)),
+            Some(LogTimeEstimate { term: 2, log_time: UnixMillis(4_000) })
+        );
     }
 
     #[test]
@@ -150,7 +153,7 @@ mod tests {
         let mut estimate = LeaderClockEstimate::default();
         let actual = |boot_ms: u64| 5_000 + boot_ms - boot_ms / 1_000;
         for boot_ms in (0..600_000).step_by(1_000) {
-            estimate.record(reading_at(boot_ms), FIRST_TERM, LogTime(actual(boot_ms)));
+            estimate.record(reading_at(boot_ms), FIRST_TERM, UnixMillis(actual(boot_ms)));
             let error =
                 estimated_ms(&estimate, boot_ms).expect("sample was just recorded").abs_diff(actual(boot_ms));
             assert!(error <= 21, "{error} ms off after {boot_ms} ms");

@@ -1,7 +1,7 @@
 //! The term, clock and secret that a ready leader publishes so that nodes can address requests to it.
 
 use bincode::{Decode, Encode};
-use engine::LogTime;
+use engine::UnixMillis;
 
 use super::clock::{ClockReading, LogClock};
 use super::request::{LeaderTerm, ShardSecret};
@@ -32,7 +32,7 @@ impl LeaderInfo {
 pub struct LeaderInfoResponse {
     pub leader_term: LeaderTerm,
     /// The leader's log time when it responded.
-    pub now: LogTime,
+    pub now: UnixMillis,
     /// The shard's secret, which senders need to fingerprint idempotency keys.
     pub secret: ShardSecret,
 }

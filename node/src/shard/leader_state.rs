@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use engine::{
-    Batch, IdempotencyFingerprint, LogDuration, LogTime, Proposal, Refusal, Shard, StockClaim, limits,
+    Batch, DurationMillis, IdempotencyFingerprint, Proposal, Refusal, Shard, StockClaim, UnixMillis, limits,
 };
 
 use super::claims::PendingClaims;
@@ -33,7 +33,7 @@ pub(super) struct LeaderState<R> {
     /// clock readings of a quorum.
     pub(super) clock: Option<LogClock>,
     /// Difference between the earliest and latest wall clock of the nodes at the last poll.
-    pub(super) clock_spread: LogDuration,
+    pub(super) clock_spread: DurationMillis,
     /// Clock readings of a quorum and when they were received. Held until the leader is ready, because the
     /// timestamp of the newest log entry is unknown before then.
     node_times: Option<(ClockReading, Vec<NodeTime>)>,
@@ -76,7 +76,7 @@ impl<R> LeaderState<R> {
             leader_term,
             is_ready,
             clock: None,
-            clock_spread: LogDuration(0),
+            clock_spread: DurationMillis(0),
             node_times: None,
             queued: VecDeque::new(),
             inflight: InflightBatches::new(first_nonce),
@@ -115,10 +115,10 @@ impl<R> LeaderState<R> {
     }
 
     /// Returns the log time, or `None` until the leader is ready and its clock is anchored.
-    pub(super) fn now(&self, reading: ClockReading) -> Option<LogTime> {
+    pub(super) fn now(&self, reading: ClockReading) -> Option<UnixMillis> {
         #[cfg(feature = "injected-bugs")]
         if engine::injected_bugs::is_active(engine::injected_bugs::Bug::WallClock) {
-            return self.is_ready.then_some(LogTime(reading.wall_ms));
+            return self.is_ready.then_some(UnixMillis(reading.wall_ms));
         }
         if self.is_ready { self.clock.as_ref().map(|clock| clock.now(reading)) } else { None }
     }
@@ -128,9 +128,9 @@ impl<R> LeaderState<R> {
     pub(super) fn on_node_times(
         &mut self,
         reading: ClockReading,
-        last_entry_time: LogTime,
+        last_entry_time: UnixMillis,
         times: Vec<NodeTime>,
-    ) -> Option<LogDuration> {
+    ) -> Option<DurationMillis> {
         if let Some(clock) = &mut self.clock {
             return Some(clock.slew_toward_median(reading, &times));
         }
@@ -142,9 +142,9 @@ impl<R> LeaderState<R> {
     }
 
     /// Anchors the clock once the leader is ready and node times have arrived.
-    pub(super) fn try_anchor_clock(&mut self, reading: ClockReading, last_entry_time: LogTime) {
+    pub(super) fn try_anchor_clock(&mut self, reading: ClockReading, last_entry_time: UnixMillis) {
         let Some((received_at, times)) = self.node_times.take_if(|_| self.is_ready) else { return };
-        let elapsed = LogDuration(reading.boot_ms.saturating_sub(received_at.boot_ms));
+        let elapsed = DurationMillis(reading.boot_ms.saturating_sub(received_at.boot_ms));
         let times: Vec<NodeTime> = times.into_iter().map(|time| time.after(elapsed)).collect();
         let clock = LogClock::from_quorum_times(reading, last_entry_time, &times);
         self.key_fence.start_term(clock.now(reading));
@@ -274,7 +274,7 @@ impl<R> LeaderState<R> {
     }
 
     /// Proposes the first `count` queued commands as one batch.
-    fn propose(&mut self, engine: &Shard, ctx: &mut CoreContext<'_, R>, now: LogTime, count: usize) {
+    fn propose(&mut self, engine: &Shard, ctx: &mut CoreContext<'_, R>, now: UnixMillis, count: usize) {
         let nonce = self.inflight.next_nonce();
         let (proposals, metas): (Vec<Proposal>, Vec<ProposalMeta<R>>) =
             self.queued.drain(..count).map(|pending| (pending.proposal, pending.meta)).unzip();
@@ -285,7 +285,7 @@ impl<R> LeaderState<R> {
         // version.
         let batch = Arc::new(BatchWithNonce {
             nonce,
-            batch: Batch { now, rules_version: engine.rules_version(), proposals },
+            batch: Batch { now, state_machine_version: engine.state_machine_version(), proposals },
         });
         let payload = log_entry::to_payload(&batch);
         self.inflight.insert(batch, metas, ctx.clock_reading.boot_us);

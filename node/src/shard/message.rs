@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use engine::lanes::{LaneDemand, StockBound};
-use engine::{Event, LogTime, ProductId};
+use engine::{Event, ProductId, UnixMillis};
 use raft::types::{LogId, Payload};
 
 use super::clock::{ClockReading, NodeTime};
@@ -49,7 +49,7 @@ pub enum ShardMessage<R> {
     /// The shard's leader reported its log time.
     LeaderTime {
         leader_term: LeaderTerm,
-        log_time: LogTime,
+        log_time: UnixMillis,
     },
     /// Requests a batch, even an empty one, so that due timers fire. Ignored while a batch is in flight.
     AdvanceTime,
@@ -121,9 +121,9 @@ pub enum ShardAction<R> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimerDeadlines {
     /// The earliest deadline.
-    pub next: LogTime,
+    pub next: UnixMillis,
     /// Timestamp of the newest applied batch.
-    pub applied_time: LogTime,
+    pub applied_time: UnixMillis,
 }
 
 /// The current time and the action buffer for one call into the core.

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use engine::lanes::StockBound;
-use engine::{LogTime, ProductId};
+use engine::{ProductId, UnixMillis};
 
 use super::inflight::PendingProposal;
 use super::lane_shortage::UnitRequest;
@@ -23,7 +23,7 @@ pub(super) struct ParkedRequests<R> {
     queues: BTreeMap<ProductId, ParkedQueue<R>>,
     len: usize,
     /// Lower bound on the deadlines, used to skip expiry scans.
-    earliest_deadline: LogTime,
+    earliest_deadline: UnixMillis,
     /// Numbers the parked requests and the inquiries, to tell which came first.
     next_sequence: u64,
 }
@@ -54,7 +54,12 @@ impl<R> ParkedQueue<R> {
 
 impl<R> ParkedRequests<R> {
     pub(super) fn new(next_sequence: u64) -> ParkedRequests<R> {
-        ParkedRequests { queues: BTreeMap::new(), len: 0, earliest_deadline: LogTime::NEVER, next_sequence }
+        ParkedRequests {
+            queues: BTreeMap::new(),
+            len: 0,
+            earliest_deadline: UnixMillis::NEVER,
+            next_sequence,
+        }
     }
 
     pub(super) fn has_product(&self, product: &ProductId) -> bool {
@@ -93,7 +98,7 @@ impl<R> ParkedRequests<R> {
     }
 
     /// Counts a new request, and returns its sequence number and its queue.
-    fn count_new_request(&mut self, product: ProductId, deadline: LogTime) -> (u64, &mut ParkedQueue<R>) {
+    fn count_new_request(&mut self, product: ProductId, deadline: UnixMillis) -> (u64, &mut ParkedQueue<R>) {
         self.len += 1;
         self.earliest_deadline = self.earliest_deadline.min(deadline);
         let empty =
@@ -130,12 +135,12 @@ impl<R> ParkedRequests<R> {
 
     /// Removes the requests whose deadline has passed. Scans all requests only once `earliest_deadline` has
     /// passed.
-    pub(super) fn take_expired(&mut self, now: LogTime) -> Vec<PendingProposal<R>> {
+    pub(super) fn take_expired(&mut self, now: UnixMillis) -> Vec<PendingProposal<R>> {
         let mut expired = Vec::new();
         if now <= self.earliest_deadline {
             return expired;
         }
-        let mut earliest_deadline = LogTime::NEVER;
+        let mut earliest_deadline = UnixMillis::NEVER;
         self.update_queues(|_, queue| {
             for requests in [&mut queue.reparked, &mut queue.waiting] {
                 for (sequence, pending) in std::mem::take(requests) {
@@ -174,7 +179,7 @@ mod tests {
     fn pending_proposal(number: u8, not_after: u64) -> PendingProposal<()> {
         let command = Command::Cancel(Cancel { reservation: ReservationId([number; 16]), buyer: None });
         PendingProposal {
-            proposal: Proposal { command, key_fingerprint: None, not_after: LogTime(not_after) },
+            proposal: Proposal { command, key_fingerprint: None, not_after: UnixMillis(not_after) },
             meta: ProposalMeta { waiter: None, claim: None, arrived_at_us: 0, has_payment_slot: false },
         }
     }
@@ -192,12 +197,12 @@ mod tests {
             parked.park(product(name), pending_proposal(number, not_after));
         }
         assert_eq!(
-            deadlines(&parked.take_expired(LogTime(20))),
+            deadlines(&parked.take_expired(UnixMillis(20))),
             [10],
             "at its deadline a request may still be admitted"
         );
-        assert_eq!(deadlines(&parked.take_expired(LogTime(21))), [20, 20]);
-        assert_eq!((parked.len(), deadlines(&parked.take_expired(LogTime(21)))), (3, vec![]));
+        assert_eq!(deadlines(&parked.take_expired(UnixMillis(21))), [20, 20]);
+        assert_eq!((parked.len(), deadlines(&parked.take_expired(UnixMillis(21)))), (3, vec![]));
         let mut order = Vec::new();
         parked.update_queues(|id, queue| {
             while *id == product("a")
@@ -209,11 +214,11 @@ mod tests {
         assert_eq!(order, [40, 30], "arrival order");
         assert!(!parked.has_product(&product("a")) && parked.has_product(&product("b")));
         assert_eq!(
-            (parked.len(), deadlines(&parked.take_expired(LogTime(41)))),
+            (parked.len(), deadlines(&parked.take_expired(UnixMillis(41)))),
             (1, vec![]),
             "popped requests do not expire"
         );
         assert_eq!(deadlines(&parked.drain()), [50]);
-        assert_eq!((parked.len(), parked.take_expired(LogTime(u64::MAX)).len()), (0, 0));
+        assert_eq!((parked.len(), parked.take_expired(UnixMillis(u64::MAX)).len()), (0, 0));
     }
 }

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use engine::{AccountName, LogDuration};
+use engine::{AccountName, DurationMillis};
 
 /// Admission control backed by this node's queue of provider calls.
 pub trait PaymentAdmission: Send + Sync {
     /// Tries to reserve capacity to serve a new payment on `account` within `timeout`.
-    fn try_admit(&self, account: &AccountName, timeout: LogDuration) -> bool;
+    fn try_admit(&self, account: &AccountName, timeout: DurationMillis) -> bool;
 
     /// Releases the capacity reserved for a payment whose command had no effect.
     fn release(&self, account: &AccountName);
@@ -18,7 +18,7 @@ pub trait PaymentAdmission: Send + Sync {
 pub struct AdmitAll;
 
 impl PaymentAdmission for AdmitAll {
-    fn try_admit(&self, _account: &AccountName, _timeout: LogDuration) -> bool {
+    fn try_admit(&self, _account: &AccountName, _timeout: DurationMillis) -> bool {
         true
     }
 

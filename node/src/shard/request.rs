@@ -1,7 +1,7 @@
 //! Requests to a shard's leader, and its replies. Their times are log time; see [`super::clock`].
 
 use bincode::{Decode, Encode};
-use engine::{Command, IdempotencyFingerprint, IdempotencyScope, LogTime, Query, Refusal, ShardResponse};
+use engine::{Command, IdempotencyFingerprint, IdempotencyScope, Query, Refusal, ShardResponse, UnixMillis};
 use raft::types::LeaderId;
 
 /// A leader and its term. A request is valid only in the leader term that it is addressed to.
@@ -47,10 +47,10 @@ impl ShardOp {
     }
 
     /// Returns the version of the state machine's logic that a leader needs to decode this operation.
-    pub fn required_rules(&self) -> u16 {
+    pub fn required_version(&self) -> u16 {
         match self {
-            ShardOp::Command(command, _) => command.required_rules_version(),
-            ShardOp::Query(query) => query.required_rules_version(),
+            ShardOp::Command(command, _) => command.required_state_machine_version(),
+            ShardOp::Query(query) => query.required_state_machine_version(),
         }
     }
 
@@ -70,9 +70,9 @@ pub struct LeaderRequest {
     /// The leader term that the request is addressed to.
     pub leader_term: LeaderTerm,
     /// Lower bound, in log time, on when the caller first made the request. Retries do not reset it.
-    pub sent_at: LogTime,
+    pub sent_at: UnixMillis,
     /// The sender's deadline in log time. The request must not take effect after it.
-    pub not_after: LogTime,
+    pub not_after: UnixMillis,
 }
 
 /// The leader's reply to a request.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::snapshot::{SnapshotLoader, StateSnapshot};
-use engine::{Batch, MAX_RULES_VERSION, ShardId};
+use engine::{Batch, MAX_STATE_MACHINE_VERSION, ShardId};
 use futures_util::{Stream, StreamExt};
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
@@ -45,7 +45,7 @@ pub struct ShardStateMachine {
     inbox: Arc<ShardInbox>,
     snapshots: SnapshotStore,
     journal: Journal,
-    max_rules_version: u16,
+    max_state_machine_version: u16,
     last_applied: Option<LogId>,
     membership: StoredMembership,
     /// Cancelled on drop, to abandon any snapshot being written.
@@ -69,7 +69,7 @@ impl ShardStateMachine {
             inbox,
             snapshots,
             journal,
-            max_rules_version: MAX_RULES_VERSION,
+            max_state_machine_version: MAX_STATE_MACHINE_VERSION,
             last_applied,
             membership,
             shutdown,
@@ -77,8 +77,8 @@ impl ShardStateMachine {
     }
 
     #[must_use]
-    pub fn with_max_rules(mut self, max_rules_version: u16) -> ShardStateMachine {
-        self.max_rules_version = max_rules_version;
+    pub fn with_max_state_machine_version(mut self, max_state_machine_version: u16) -> ShardStateMachine {
+        self.max_state_machine_version = max_state_machine_version;
         self
     }
 
@@ -114,7 +114,7 @@ impl ShardStateMachine {
                         format!("shard {} at {log_id}: {error}", self.shard),
                     )
                 })?;
-                self.check_rules_version(log_id, &batch.batch);
+                self.check_state_machine_version(log_id, &batch.batch);
                 (Some(batch), payload.bytes.len() as u64)
             }
             EntryPayload::Membership(membership) => {
@@ -128,15 +128,16 @@ impl ShardStateMachine {
         Ok((CommittedEntry { log_id, batch }, bytes))
     }
 
-    /// Exits the process if `batch` activates a rules version (version of the state machine's logic) that
+    /// Exits the process if `batch` activates a state machine version (version of the state machine's logic) that
     /// this node does not support. Otherwise its state would diverge, and later entries might not decode.
-    fn check_rules_version(&self, log_id: LogId, batch: &Batch) {
-        let (shard, max_rules_version) = (self.shard, self.max_rules_version);
-        if let Some(version) = batch.activated_rules_version().filter(|&version| version > max_rules_version)
+    fn check_state_machine_version(&self, log_id: LogId, batch: &Batch) {
+        let (shard, max_state_machine_version) = (self.shard, self.max_state_machine_version);
+        if let Some(version) =
+            batch.activated_state_machine_version().filter(|&version| version > max_state_machine_version)
         {
             process::exit_with_error(&format!(
                 "shard {shard} requires rules version {version} from {log_id}, but this node supports only \
-                 versions 1 to {max_rules_version}: exiting with data intact; start this node with a newer flashsale"
+                 versions 1 to {max_state_machine_version}: exiting with data intact; start this node with a newer flashsale"
             ));
         }
     }
@@ -203,8 +204,10 @@ impl RaftStateMachine<RaftTypes> for ShardStateMachine {
         let applied = meta
             .last_log_id
             .ok_or_else(|| io::Error::other("cannot install a snapshot that covers no entries"))?;
-        let (shard, max_rules_version, bytes) = (self.shard, self.max_rules_version, snapshot.file_bytes());
-        let engine = blocking::run(move || load_snapshot(shard, &snapshot, max_rules_version)).await??;
+        let (shard, max_state_machine_version, bytes) =
+            (self.shard, self.max_state_machine_version, snapshot.file_bytes());
+        let engine =
+            blocking::run(move || load_snapshot(shard, &snapshot, max_state_machine_version)).await??;
         let (done, installed) = oneshot::channel();
         self.inbox.push_work(InternalWork::InstallSnapshot { engine: Box::new(engine), applied, done });
         self.inbox.push_work(InternalWork::SnapshotSaved(bytes));
@@ -361,15 +364,15 @@ pub(crate) fn write_chunks(
     Ok(Some(writer))
 }
 
-/// Reads and decodes the whole state in `snapshot`, on a node that supports rules versions up to
-/// `max_rules_version`.
+/// Reads and decodes the whole state in `snapshot`, on a node that supports state machine versions up to
+/// `max_state_machine_version`.
 ///
 /// # Errors
-/// Fails if the file cannot be read, is not a snapshot of `shard`, or needs a newer rules version.
+/// Fails if the file cannot be read, is not a snapshot of `shard`, or needs a newer state machine version.
 pub fn load_snapshot(
     shard: ShardId,
     snapshot: &SnapshotFile,
-    max_rules_version: u16,
+    max_state_machine_version: u16,
 ) -> io::Result<engine::Shard> {
     let invalid_data = |error: &dyn std::fmt::Display| {
         io::Error::new(
@@ -377,7 +380,7 @@ pub fn load_snapshot(
             format!("cannot load the snapshot of shard {shard}: {error}"),
         )
     };
-    let mut loader = SnapshotLoader::new(shard).with_max_rules(max_rules_version);
+    let mut loader = SnapshotLoader::new(shard).with_max_state_machine_version(max_state_machine_version);
     let (mut offset, mut buffer) = (0, Vec::new());
     loop {
         let bytes = snapshot.read_at(offset, SNAPSHOT_READ_BYTES).map_err(io::Error::other)?;

@@ -1,12 +1,12 @@
 //! Per-shard metrics, stored in atomics so that readers do not block the actor.
 //!
-//! A rules version is a version of the state machine's logic.
+//! A state machine version is a version of the state machine's logic.
 
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::time::Duration;
 
 use engine::view::AlarmCounts;
-use engine::{Extension, LogDuration};
+use engine::{DurationMillis, Extension};
 use raft::types::LogId;
 use telemetry::metrics::{BucketLayout, Histogram};
 use tokio::sync::watch;
@@ -52,8 +52,8 @@ pub struct ShardStats {
     compared_index: AtomicU64,
     differing_replicas: AtomicU64,
     clock_spread_ms: AtomicU64,
-    active_rules_version: AtomicU16,
-    agreed_rules_version: AtomicU16,
+    active_state_machine_version: AtomicU16,
+    agreed_state_machine_version: AtomicU16,
     alarms: [AtomicU64; 5],
 }
 
@@ -75,8 +75,8 @@ impl Default for ShardStats {
             compared_index: AtomicU64::default(),
             differing_replicas: AtomicU64::default(),
             clock_spread_ms: AtomicU64::default(),
-            active_rules_version: AtomicU16::default(),
-            agreed_rules_version: AtomicU16::default(),
+            active_state_machine_version: AtomicU16::default(),
+            agreed_state_machine_version: AtomicU16::default(),
             alarms: Default::default(),
         }
     }
@@ -121,7 +121,7 @@ impl ShardStats {
         self.backlog.store(u64::try_from(command_count).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
-    pub(crate) fn set_clock_spread(&self, spread: LogDuration) {
+    pub(crate) fn set_clock_spread(&self, spread: DurationMillis) {
         self.clock_spread_ms.store(spread.0, Ordering::Relaxed);
     }
 
@@ -139,26 +139,26 @@ impl ShardStats {
         self.differing_replicas.store(u64::try_from(differing_count).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
-    /// Records the shard's active rules version. The highest version is kept, because a replica that is
+    /// Records the shard's active state machine version. The highest version is kept, because a replica that is
     /// catching up passes through earlier versions.
-    pub(crate) fn set_active_rules_version(&self, version: u16) {
-        self.active_rules_version.fetch_max(version, Ordering::Relaxed);
+    pub(crate) fn set_active_state_machine_version(&self, version: u16) {
+        self.active_state_machine_version.fetch_max(version, Ordering::Relaxed);
     }
 
-    /// Records the newest rules version that all members support. Returns whether it changed.
-    pub(crate) fn set_agreed_rules_version(&self, version: u16) -> bool {
-        self.agreed_rules_version.swap(version, Ordering::Relaxed) != version
+    /// Records the newest state machine version that all members support. Returns whether it changed.
+    pub(crate) fn set_agreed_state_machine_version(&self, version: u16) -> bool {
+        self.agreed_state_machine_version.swap(version, Ordering::Relaxed) != version
     }
 
-    pub fn active_rules_version(&self) -> u16 {
+    pub fn active_state_machine_version(&self) -> u16 {
         // The value is 0 until the actor first publishes it, and versions start at 1.
-        self.active_rules_version.load(Ordering::Relaxed).max(1)
+        self.active_state_machine_version.load(Ordering::Relaxed).max(1)
     }
 
-    /// Returns the newest rules version that all members supported when this node last tried to upgrade the
+    /// Returns the newest state machine version that all members supported when this node last tried to upgrade the
     /// shard as leader, or 0 if it never did.
-    pub fn agreed_rules_version(&self) -> u16 {
-        self.agreed_rules_version.load(Ordering::Relaxed)
+    pub fn agreed_state_machine_version(&self) -> u16 {
+        self.agreed_state_machine_version.load(Ordering::Relaxed)
     }
 
     /// Returns the log index of the last state comparison with other replicas, or 0 before the first.
@@ -191,8 +191,8 @@ impl ShardStats {
     }
 
     /// Returns the last measured spread of the nodes' wall clocks, or zero if this node is not the leader.
-    pub fn clock_spread(&self) -> LogDuration {
-        LogDuration(self.clock_spread_ms.load(Ordering::Relaxed))
+    pub fn clock_spread(&self) -> DurationMillis {
+        DurationMillis(self.clock_spread_ms.load(Ordering::Relaxed))
     }
 
     pub fn applied_index(&self) -> u64 {

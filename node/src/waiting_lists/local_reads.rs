@@ -71,7 +71,7 @@ pub(crate) async fn run_queries<T: Send + 'static>(
 
 /// Answers `query`. Returns `None` if it needs a state machine version (rules) that is not active yet.
 pub(crate) fn answer_query(engine: &Shard, query: &Query) -> Option<QueryResult> {
-    (query.required_rules_version() <= engine.rules_version()).then(|| engine.query(query))
+    (query.required_state_machine_version() <= engine.state_machine_version()).then(|| engine.query(query))
 }
 
 /// Returns whether the replica was recently in contact with a leader and not catching up. `node` is this

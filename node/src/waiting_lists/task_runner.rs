@@ -17,7 +17,7 @@ use draw::Signature;
 use engine::waiting_lists::{
     DrawContents, DrawPhase, DrawView, WaitingListCommand, WaitingListId, WaitingListTask,
 };
-use engine::{Command, CommandResult, GroupId, LogTime, ShardResponse};
+use engine::{Command, CommandResult, GroupId, ShardResponse, UnixMillis};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use raft::blocking;
@@ -287,9 +287,9 @@ impl WaitingListJob<'_> {
         self.cancel_token.run_until_cancelled(sleep(duration)).await;
     }
 
-    fn now(&self) -> LogTime {
+    fn now(&self) -> UnixMillis {
         let reading = ClockReading::now();
         let leader_info = self.replica.leader_info.borrow();
-        leader_info.as_ref().map_or(LogTime(reading.wall_ms), |leader| leader.clock.now(reading))
+        leader_info.as_ref().map_or(UnixMillis(reading.wall_ms), |leader| leader.clock.now(reading))
     }
 }

@@ -74,15 +74,16 @@ impl Node {
     /// date, and much older for a shard that this node does not lead.
     pub fn waiting_lists_views(&self, shard: ShardId) -> Arc<[WaitingListsView]> {
         let views = match self.replicas.get_serving(shard) {
-            Some(replica) => Some(Arc::clone(&replica.access_views.views.borrow())),
-            None => {
-                self.remote_cache.shard(shard).map(|state| Arc::clone(&state.access_views.views.borrow()))
-            }
+            Some(replica) => Some(Arc::clone(&replica.waiting_list_views.views.borrow())),
+            None => self
+                .remote_cache
+                .shard(shard)
+                .map(|state| Arc::clone(&state.waiting_list_views.views.borrow())),
         };
         views.unwrap_or_default()
     }
 
-    /// Brings [`Node::access_views`] up to date for all shards. A shard without a reachable replica keeps its
+    /// Brings [`Node::waiting_list_views`] up to date for all shards. A shard without a reachable replica keeps its
     /// previous views.
     pub async fn update_waiting_lists_views(&self) {
         let shard_count = self.config.shard_count;
@@ -118,7 +119,7 @@ pub(crate) async fn run(
 
 /// Copies the views from a replica on another node, if they are newer there.
 async fn fetch_remote_views(remote_cache: &RemoteShardCache, shard: ShardId) -> Option<()> {
-    let copy = &remote_cache.shard(shard)?.access_views;
+    let copy = &remote_cache.shard(shard)?.waiting_list_views;
     let mut read_at_index = copy.read_at_index.lock().await;
     let (mut views, mut oldest_index) = (Vec::<WaitingListsView>::new(), u64::MAX);
     loop {
@@ -152,9 +153,9 @@ pub(crate) async fn handle_views_request(
     if request.after_group.is_none() {
         refresh_views(replica, cache, shard_count).await.ok_or(Refusal::Stopping)?;
     }
-    let last_update = replica.access_views.last_update.lock().await;
+    let last_update = replica.waiting_list_views.last_update.lock().await;
     let read_at_index = last_update.and_then(|last| last.applied).map_or(0, |applied| applied.index);
-    let views = Arc::clone(&replica.access_views.views.borrow());
+    let views = Arc::clone(&replica.waiting_list_views.views.borrow());
     let start = views.partition_point(|view| Some(&view.group) <= request.after_group.as_ref());
     let limit = if read_at_index > request.since_index { GROUPS_PER_PAGE } else { 0 };
     Ok(WaitingListsViewsPage { read_at_index, views: views[start..].iter().take(limit).cloned().collect() })
@@ -163,7 +164,7 @@ pub(crate) async fn handle_views_request(
 /// Reads the views again, unless they are recent or the shard has not changed. Returns `None` during
 /// shutdown.
 async fn refresh_views(replica: &Replica, cache: &ProductCache, shard_count: u16) -> Option<()> {
-    let WaitingListsViews { views: published, last_update } = &replica.access_views;
+    let WaitingListsViews { views: published, last_update } = &replica.waiting_list_views;
     let mut last_update = last_update.lock().await;
     let applied = replica.inbox.inspect(|core| core.applied()).await?;
     if last_update.is_some_and(|last| last.applied == applied || Instant::now() < last.fresh_until) {

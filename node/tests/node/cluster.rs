@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::command::PutProduct;
-use engine::{Command, CommandResult, LogDuration, LogTime, Money, PaymentMode, SaleTerms, ShardId};
+use engine::{Command, CommandResult, DurationMillis, Money, PaymentMode, SaleTerms, ShardId, UnixMillis};
 use futures_util::StreamExt;
 use node::shard::payment_admission::AdmitAll;
 use node::shard::request::ShardOp;
@@ -102,7 +102,7 @@ pub(crate) fn node_config(node: u64, members: BTreeMap<u64, String>, data_dir: &
         retained_entries: Config::RETAINED_ENTRIES,
         journal_retention: node::journal::JournalRetention::default(),
         archive_after: None,
-        max_rules_version: engine::MAX_RULES_VERSION,
+        max_state_machine_version: engine::MAX_STATE_MACHINE_VERSION,
     }
 }
 
@@ -137,8 +137,8 @@ pub(crate) fn put_product_command(number: usize) -> PutProduct {
         stock: 7,
         max_per_buyer: 2,
         max_per_buyer_in_group: None,
-        hold_duration: LogDuration::from_secs(60),
-        opens_at: LogTime(0),
+        hold_duration: DurationMillis::from_secs(60),
+        opens_at: UnixMillis(0),
         closes_at: None,
         payment_mode: PaymentMode::External,
         lane_count: 1,

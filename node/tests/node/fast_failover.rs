@@ -28,7 +28,9 @@ async fn departing_follower_lets_the_other_replace_dead_leader() {
         // A follower with a longer log would deny its vote, so wait for the last entry that a new cluster
         // writes.
         wait_until("the newest rules version is active on all nodes", async || {
-            cluster.nodes().all(|node| shard_stats(node).active_rules_version() == engine::MAX_RULES_VERSION)
+            cluster.nodes().all(|node| {
+                shard_stats(node).active_state_machine_version() == engine::MAX_STATE_MACHINE_VERSION
+            })
         })
         .await;
         cluster.wait_until_all_applied().await;

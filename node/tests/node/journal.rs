@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use engine::command::{AcknowledgeEvents, Cancel, Reserve};
 use engine::{
-    Command, CommandResult, Event, EventPayload, IdempotencyScope, LogTime, OrderId, ReservationId,
+    Command, CommandResult, Event, EventPayload, IdempotencyScope, OrderId, ReservationId, UnixMillis,
 };
 use node::journal::{EVENT_FEED_CONSUMER, JournalReadError, JournalRetention, JournalStats};
 use node::shard::payment_admission::AdmitAll;
@@ -32,7 +32,7 @@ struct JournalCluster {
     data_dir: TempDir,
     nodes: BTreeMap<u64, Node>,
     retention: JournalRetention,
-    max_rules_version: u16,
+    max_state_machine_version: u16,
 }
 
 async fn free_address() -> String {
@@ -46,7 +46,7 @@ impl JournalCluster {
             data_dir: tempfile::tempdir().unwrap(),
             nodes: BTreeMap::new(),
             retention: JournalRetention { max_bytes: SMALL_JOURNAL_BYTES, ..JournalRetention::default() },
-            max_rules_version: engine::MAX_RULES_VERSION,
+            max_state_machine_version: engine::MAX_STATE_MACHINE_VERSION,
         };
         configure(&mut cluster);
         for id in 1..=node_count {
@@ -56,7 +56,8 @@ impl JournalCluster {
             cluster.start_node(id).await;
         }
         wait_until("the rules are active", async || {
-            shard_stats(&cluster.nodes[&1]).active_rules_version() == cluster.max_rules_version
+            shard_stats(&cluster.nodes[&1]).active_state_machine_version()
+                == cluster.max_state_machine_version
         })
         .await;
         cluster.submit(Command::Subscribe(EVENT_FEED_CONSUMER.parse().unwrap())).await;
@@ -68,7 +69,7 @@ impl JournalCluster {
         let config = Config {
             retained_entries: 0,
             journal_retention: self.retention,
-            max_rules_version: self.max_rules_version,
+            max_state_machine_version: self.max_state_machine_version,
             ..node_config(id, self.addresses.clone(), self.data_dir.path())
         };
         self.nodes.insert(id, Node::start(config, listener, Arc::new(AdmitAll)).await.unwrap());
@@ -192,7 +193,7 @@ async fn single_node_reports_damaged_events_as_missed() {
     .await;
     let resume_after = node.oldest_event_cursor(SHARD).await.unwrap();
     assert_eq!(node.read_events(SHARD, 0, 1).await, Err(JournalReadError::Missed { resume_after }));
-    assert_eq!(node.event_cursor_at(SHARD, LogTime(0)).await, Ok(resume_after));
+    assert_eq!(node.event_cursor_at(SHARD, UnixMillis(0)).await, Ok(resume_after));
     let rest = node.read_events(SHARD, resume_after, usize::MAX).await.unwrap();
     assert!(!rest.is_empty() && rest == events[usize::try_from(resume_after).unwrap()..]);
     cluster.stop().await;
@@ -281,21 +282,23 @@ async fn new_node_votes_only_once_it_has_every_event() {
     cluster.stop().await;
 }
 
-/// Under rules version 1 (the first version of the state machine), a snapshot holds the events in an outbox.
+/// Under state machine version 1 (the first version of the state machine), a snapshot holds the events in an outbox.
 /// After an upgrade, they must move to the journal.
 #[tokio::test(flavor = "local")]
-async fn snapshot_of_rules_1_imports_its_outbox() {
-    let mut cluster = JournalCluster::start(1, |cluster| cluster.max_rules_version = 1).await;
+async fn snapshot_of_state_machine_v1_imports_its_outbox() {
+    let mut cluster = JournalCluster::start(1, |cluster| cluster.max_state_machine_version = 1).await;
     put_products(&cluster.nodes[&1], 0..500).await;
     let events = cluster.events().await;
     cluster.snapshot_all().await;
     cluster.stop_node(1).await;
     // Simulate the data directory of the previous release, which has no journal.
     std::fs::remove_dir_all(cluster.journal_dir(1)).unwrap();
-    cluster.max_rules_version = 2;
+    cluster.max_state_machine_version = 2;
     cluster.start_node(1).await;
-    wait_until("rules 2 are active", async || shard_stats(&cluster.nodes[&1]).active_rules_version() == 2)
-        .await;
+    wait_until("rules 2 are active", async || {
+        shard_stats(&cluster.nodes[&1]).active_state_machine_version() == 2
+    })
+    .await;
     cluster.snapshot_all().await;
     cluster.stop_node(1).await;
     cluster.start_node(1).await;
@@ -311,7 +314,7 @@ async fn events_are_found_by_time_and_copied_as_blocks() {
         put_products(node, first..first + 10).await;
     }
     let events = cluster.events().await;
-    for time in events.iter().step_by(7).map(|event| event.occurred_at).chain([LogTime::NEVER]) {
+    for time in events.iter().step_by(7).map(|event| event.occurred_at).chain([UnixMillis::NEVER]) {
         let expected = events.partition_point(|event| event.occurred_at < time) as u64;
         assert_eq!(node.event_cursor_at(SHARD, time).await, Ok(expected));
     }

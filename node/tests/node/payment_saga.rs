@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use engine::limits::PAYMENT_WINDOW;
 use engine::types::saga::{PaymentTaskReport, PaymentTaskStep, ProviderResult, SagaTasks};
-use engine::{LogDuration, LogTime, OrderId, ShardId};
+use engine::{DurationMillis, OrderId, ShardId, UnixMillis};
 use node::actors::payment_saga::{SagaDeps, SagaHandle};
 use node::payment_tasks::PaymentTaskQueue;
 use payment::Provider;
@@ -44,9 +44,9 @@ impl SagaHarness {
         let (sender, reports) = mpsc::channel(16);
         let started_at = Instant::now();
         let clock = Arc::new(move |_| {
-            LogTime(u64::try_from(started_at.elapsed().as_millis()).expect("a short test"))
+            UnixMillis(u64::try_from(started_at.elapsed().as_millis()).expect("a short test"))
         });
-        let policy = RetryPolicy { initial_backoff: LogDuration(20), ..RetryPolicy::default() };
+        let policy = RetryPolicy { initial_backoff: DurationMillis(20), ..RetryPolicy::default() };
         let tasks = Arc::<PaymentTaskQueue>::default();
         let report_writer = Arc::new(ChannelReportWriter(sender));
         let deps = SagaDeps {

@@ -11,7 +11,7 @@ use engine::waiting_lists::{
     BeaconRound, DrawPhase, DrawProgress, DrawSettings, JoinRequest, QueueSettings, QueueState, SaleMode,
     WaitingListCommand, WaitingListName, WaitingListsView,
 };
-use engine::{BuyerId, Command, CommandResult, GroupId, LogDuration, LogTime, Query, ShardResponse};
+use engine::{BuyerId, Command, CommandResult, DurationMillis, GroupId, Query, ShardResponse, UnixMillis};
 use futures_util::future::{BoxFuture, join_all};
 use node::shard::request::ShardOp;
 use node::waiting_lists::{Beacon, BeaconRelay};
@@ -23,7 +23,7 @@ use crate::cluster::{
 };
 
 /// The time that buyers have to join before a queue opens or a draw closes.
-const JOIN_PERIOD: LogDuration = LogDuration(3_000);
+const JOIN_PERIOD: DurationMillis = DurationMillis(3_000);
 
 fn test_beacon() -> LocalBeacon {
     LocalBeacon::new([1; 32], 1_700_000_000, 1)
@@ -56,7 +56,8 @@ async fn start_cluster(relays: Vec<Arc<dyn BeaconRelay>>) -> Cluster {
     })
     .await;
     put_products(&cluster.leader, 0..3).await;
-    let is_upgraded = |node| shard_stats(node).active_rules_version() == engine::MAX_RULES_VERSION;
+    let is_upgraded =
+        |node| shard_stats(node).active_state_machine_version() == engine::MAX_STATE_MACHINE_VERSION;
     wait_until("the newest rules are active", async || cluster.nodes().all(is_upgraded)).await;
     cluster
 }
@@ -77,7 +78,7 @@ async fn submit(node: &Node, command: WaitingListCommand) -> ShardResponse {
     }
 }
 
-async fn access_view(node: &Node, group_number: usize) -> WaitingListsView {
+async fn waiting_list_view(node: &Node, group_number: usize) -> WaitingListsView {
     node.inspect(SHARD, move |engine| engine.group_waiting_lists(&group_id(group_number)))
         .await
         .unwrap()
@@ -85,7 +86,7 @@ async fn access_view(node: &Node, group_number: usize) -> WaitingListsView {
 }
 
 async fn draw_progress(node: &Node, group_number: usize) -> DrawProgress {
-    access_view(node, group_number)
+    waiting_list_view(node, group_number)
         .await
         .draw
         .unwrap_or_else(|| panic!("group {group_number} has no draw"))
@@ -93,11 +94,11 @@ async fn draw_progress(node: &Node, group_number: usize) -> DrawProgress {
 }
 
 /// Opens a paused queue for the group `number`.
-async fn open_queue(node: &Node, group_number: usize, opens_at: Option<LogTime>) {
+async fn open_queue(node: &Node, group_number: usize, opens_at: Option<UnixMillis>) {
     let mode = SaleMode::Queue(QueueSettings {
         max_active: 1,
         admit_per_minute: None,
-        admission_duration: LogDuration::from_secs(60),
+        admission_duration: DurationMillis::from_secs(60),
         opens_at,
         max_waiting: 1_000,
         paused: true,
@@ -117,7 +118,7 @@ async fn join_queue(node: &Node, group_number: usize, buyer_count: u16) -> Vec<S
 async fn open_and_enter_draw(node: &Node, group_number: usize, buyer_count: u16) {
     let (chain, closes_at) = (test_beacon().chain(), node.log_time(SHARD).after(JOIN_PERIOD));
     let round = chain.round_at_or_after(closes_at.0 + 1_000);
-    let beacon = BeaconRound { chain_hash: chain.hash, round, due_at: LogTime(chain.due_at_ms(round)) };
+    let beacon = BeaconRound { chain_hash: chain.hash, round, due_at: UnixMillis(chain.due_at_ms(round)) };
     let mode = SaleMode::Draw(DrawSettings {
         opens_at: None,
         closes_at,
@@ -164,7 +165,10 @@ async fn leader_shuffles_each_queue_with_its_own_seed() {
     let mut positions_by_queue = Vec::new();
     for group_number in 0..2 {
         let is_shuffled = async || {
-            access_view(node, group_number).await.queue.is_some_and(|queue| queue.state == QueueState::Paused)
+            waiting_list_view(node, group_number)
+                .await
+                .queue
+                .is_some_and(|queue| queue.state == QueueState::Paused)
         };
         wait_until("the queue is shuffled", is_shuffled).await;
         let buyers_ahead = |response| match response {
@@ -194,7 +198,7 @@ async fn new_leader_finishes_a_partly_decided_draw() {
         wait_and_verify_draw(node, 0).await;
         let DrawProgress { decided_count, winner_count, .. } = draw_progress(node, 0).await;
         assert_eq!(
-            (decided_count, access_view(node, 0).await.waitlisted_count),
+            (decided_count, waiting_list_view(node, 0).await.waitlisted_count),
             (BUYER_COUNT.into(), (decided_count - winner_count).into())
         );
         let held = node.product_cache().product(&put_product_command(0).product).unwrap().stock.held;
@@ -219,7 +223,7 @@ async fn draw_waits_for_a_valid_signature_without_delaying_other_groups() {
     join_queue(node, 1, 2).await;
     open_and_enter_draw(node, 2, 0).await;
     wait_until("the other groups advance", async || {
-        access_view(node, 1).await.queue.unwrap().seed.is_some()
+        waiting_list_view(node, 1).await.queue.unwrap().seed.is_some()
             && draw_progress(node, 2).await.commitment.is_some()
     })
     .await;
@@ -239,7 +243,7 @@ async fn submitted_signature_decides_a_draw_without_relays() {
     let node = &cluster.leader;
     open_and_enter_draw(node, 0, 10).await;
     wait_until("the draw is committed", async || draw_progress(node, 0).await.commitment.is_some()).await;
-    let draw = access_view(node, 0).await.draw.unwrap();
+    let draw = waiting_list_view(node, 0).await.draw.unwrap();
     let signature = test_beacon().sign(draw.settings.beacon.round);
     submit(&cluster.followers[0], WaitingListCommand::RevealDraw { draw: draw.id, signature }).await;
     wait_and_verify_draw(node, 0).await;

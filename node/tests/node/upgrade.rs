@@ -1,4 +1,4 @@
-//! Rolling upgrade from rules version 1 to 2, simulated by configuring each node's supported version. A rules
+//! Rolling upgrade from state machine version 1 to 2, simulated by configuring each node's supported version. A rules
 //! version is a version of the state machine's logic.
 
 use std::cell::Cell;
@@ -34,12 +34,12 @@ struct UpgradeCluster {
 
 async fn start_node(
     node: u64,
-    max_rules_version: u16,
+    max_state_machine_version: u16,
     addresses: &Addresses,
     data_dir: &Path,
 ) -> Result<Node, Error> {
     let listener = TcpListener::bind(&addresses[&node]).await.unwrap();
-    let config = node::Config { max_rules_version, ..node_config(node, addresses.clone(), data_dir) };
+    let config = node::Config { max_state_machine_version, ..node_config(node, addresses.clone(), data_dir) };
     Node::start(config, listener, Arc::new(AdmitAll)).await
 }
 
@@ -65,13 +65,13 @@ impl UpgradeCluster {
         UpgradeCluster { addresses, data_dir, nodes, reservation_count: Cell::new(0) }
     }
 
-    /// Restarts `node` with support up to version `max_rules_version`, while selling through another node.
-    async fn upgrade_node(&mut self, node: u64, max_rules_version: u16) {
+    /// Restarts `node` with support up to version `max_state_machine_version`, while selling through another node.
+    async fn upgrade_node(&mut self, node: u64, max_state_machine_version: u16) {
         let old_node = self.nodes.remove(&node).unwrap();
         let restarted = async {
             old_node.transfer_leadership().await;
             old_node.stop().await;
-            start_node(node, max_rules_version, &self.addresses, self.data_dir.path()).await.unwrap()
+            start_node(node, max_state_machine_version, &self.addresses, self.data_dir.path()).await.unwrap()
         };
         tokio::pin!(restarted);
         let restarted = loop {
@@ -113,8 +113,8 @@ impl UpgradeCluster {
         self.reservation_count.set(number + 1);
     }
 
-    fn active_rules_versions(&self) -> Vec<u16> {
-        self.nodes.values().map(|node| shard_stats(node).active_rules_version()).collect()
+    fn active_state_machine_versions(&self) -> Vec<u16> {
+        self.nodes.values().map(|node| shard_stats(node).active_state_machine_version()).collect()
     }
 
     /// Waits until every node has applied all sales, and asserts that their state hashes match.
@@ -139,22 +139,22 @@ impl UpgradeCluster {
 }
 
 #[tokio::test(flavor = "local")]
-async fn new_rules_activate_after_last_upgrade_and_block_downgrade() {
+async fn state_machine_upgrades_after_last_node_and_blocks_downgrade() {
     let mut cluster = UpgradeCluster::start().await;
     cluster.upgrade_node(2, 2).await;
     cluster.upgrade_node(1, 2).await;
     // If version 2 were already active, node 3 would have exited this process.
     wait_until("node 1 leads again and has polled both peers", async || {
         cluster.reserve_unit().await;
-        shard_stats(&cluster.nodes[&1]).agreed_rules_version() == 1
+        shard_stats(&cluster.nodes[&1]).agreed_state_machine_version() == 1
     })
     .await;
-    assert_eq!(cluster.active_rules_versions(), [1, 1, 1]);
+    assert_eq!(cluster.active_state_machine_versions(), [1, 1, 1]);
 
     cluster.upgrade_node(3, 2).await;
     wait_until("version 2 is active on all nodes", async || {
         cluster.reserve_unit().await;
-        cluster.active_rules_versions() == [2, 2, 2]
+        cluster.active_state_machine_versions() == [2, 2, 2]
     })
     .await;
     cluster.reserve_unit().await;

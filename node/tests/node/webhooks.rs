@@ -206,7 +206,7 @@ async fn replay_interrupts_a_delivery_and_only_replay_from_now_skips_events() {
         let _unanswered = receiver.expect_delivery(&[3]).await;
         wait_for_cursor(&cluster.followers[0], SHARD, 2).await;
 
-        assert_eq!(replay(ReplayStart::Time(engine::LogTime::NEVER)).await, Ok(1));
+        assert_eq!(replay(ReplayStart::Time(engine::UnixMillis::NEVER)).await, Ok(1));
         let (after, _unanswered) = receiver.expect_delivery(&[3]).await;
         assert_eq!(after, ConsumerPosition { cursor: 2, replay_count: 1 });
 

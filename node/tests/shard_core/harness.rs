@@ -8,8 +8,8 @@ use engine::command::{Pay, Purchase, Reserve};
 use engine::lanes::LaneDemand;
 use engine::saga::PaymentParams;
 use engine::{
-    Batch, Command, IdempotencyScope, LogDuration, LogTime, OrderId, PaymentMode, Query, ReservationId,
-    SaleTerms, Shard, ShardId,
+    Batch, Command, DurationMillis, IdempotencyScope, OrderId, PaymentMode, Query, ReservationId, SaleTerms,
+    Shard, ShardId, UnixMillis,
 };
 use node::actors::expiry::{ExpiryCore, ExpiryDecision};
 use node::log_entry::{self, BatchWithNonce};
@@ -23,7 +23,7 @@ use raft::types::{LeaderId, LogId};
 
 const SECRET: ShardSecret = ShardSecret([7; 16]);
 /// The initial time.
-pub(crate) const START_TIME: LogTime = LogTime(1_700_000_000_000);
+pub(crate) const START_TIME: UnixMillis = UnixMillis(1_700_000_000_000);
 
 pub(crate) struct ShardHarness {
     pub(crate) core: ShardCore<&'static str>,
@@ -69,11 +69,15 @@ impl ShardHarness {
         }
     }
 
-    /// Returns a follower with an empty log that supports state machine versions up to `max_rules_version`.
-    pub(crate) fn with_max_rules(max_rules_version: u16) -> ShardHarness {
+    /// Returns a follower with an empty log that supports state machine versions up to `max_state_machine_version`.
+    pub(crate) fn with_max_state_machine_version(max_state_machine_version: u16) -> ShardHarness {
         let randomness = RandomSeeds { secret: SECRET, first_batch_nonce: 100 };
         ShardHarness {
-            core: ShardCore::new(Shard::new(ShardId(0)).with_max_rules(max_rules_version), None, randomness),
+            core: ShardCore::new(
+                Shard::new(ShardId(0)).with_max_state_machine_version(max_state_machine_version),
+                None,
+                randomness,
+            ),
             ..ShardHarness::new()
         }
     }
@@ -137,7 +141,7 @@ impl ShardHarness {
         self.handle_message(ShardMessage::LeaderChanged(Some(self.leader_term)));
         self.handle_message(ShardMessage::LocalLeaderChanged(Some(self.leader_term)));
         self.commit_blank();
-        let now = LogTime(self.clock_reading.wall_ms);
+        let now = UnixMillis(self.clock_reading.wall_ms);
         self.handle_message(ShardMessage::NodeTimes(vec![NodeTime { estimate: None, wall: now }]));
         self.flush();
     }
@@ -222,7 +226,7 @@ impl ShardHarness {
         Some(self.expiry.poll(self.clock_reading, now, self.core.deadlines()?))
     }
 
-    pub(crate) fn now(&self) -> LogTime {
+    pub(crate) fn now(&self) -> UnixMillis {
         self.core.log_time(self.clock_reading)
     }
 
@@ -248,8 +252,8 @@ impl ShardHarness {
             stock,
             max_per_buyer: 2,
             max_per_buyer_in_group: None,
-            hold_duration: LogDuration::from_secs(60),
-            opens_at: LogTime(0),
+            hold_duration: DurationMillis::from_secs(60),
+            opens_at: UnixMillis(0),
             closes_at: None,
             payment_mode,
             lane_count,
@@ -272,7 +276,7 @@ impl ShardHarness {
             op,
             leader_term: self.leader_term,
             sent_at,
-            not_after: sent_at.after(LogDuration::from_secs(5)),
+            not_after: sent_at.after(DurationMillis::from_secs(5)),
         }
     }
 

@@ -17,7 +17,7 @@ fn every_request_in_large_batch_gets_one_reply() {
         requests.push((shard.build_request(op), name));
     }
     requests[40].0.leader_term.term += 1;
-    requests[70].0.not_after = engine::LogTime(1);
+    requests[70].0.not_after = engine::UnixMillis(1);
     shard.handle_message(ShardMessage::Requests {
         arrived_at_us: shard.clock_reading.boot_us,
         is_leadership_confirmed: false,

@@ -7,10 +7,10 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use engine::command::ActivateRules;
+use engine::command::UpgradeStateMachine;
 use engine::lane::{LaneTransfer, LaneView};
 use engine::lanes::{LaneDemand, Rebalancer, StockBound, home_lane};
-use engine::{Command, EditReservation, LogTime, PaymentMode, ProductId, Refusal, Stock};
+use engine::{Command, EditReservation, PaymentMode, ProductId, Refusal, Stock, UnixMillis};
 use node::shard::message::ShardMessage;
 use node::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
 
@@ -31,7 +31,7 @@ fn buyer_in_lane_0(name: &str) -> String {
 fn make_lane_leader(mut shard: ShardHarness, stock: u64, payment: PaymentMode) -> ShardHarness {
     shard.become_leader();
     shard.commit_all();
-    execute(&mut shard, Command::ActivateRules(ActivateRules { version: 2 }));
+    execute(&mut shard, Command::UpgradeStateMachine(UpgradeStateMachine { version: 2 }));
     shard.put_product_with_lanes("shoe", stock, payment, 2);
     shard
 }
@@ -163,7 +163,7 @@ fn stock_bound_refuses_only_larger_requests_that_predate_the_unit_request() {
 fn expired_request_unblocks_the_next_and_its_answer_is_ignored() {
     let mut shard = lane_leader_with_stock(1);
     let op = shard.reserve_op(&buyer_in_lane_0("ann"), "key", 2);
-    let request = LeaderRequest { not_after: LogTime(START_TIME.0 + 100), ..shard.build_request(op) };
+    let request = LeaderRequest { not_after: UnixMillis(START_TIME.0 + 100), ..shard.build_request(op) };
     shard.send(request, "ann");
     reserve(&mut shard, "bob", 1);
     shard.flush();
@@ -263,11 +263,11 @@ fn attempt_that_was_refused_before_the_product_existed_is_not_sent_to_its_home_l
     let mut shard = ShardHarness::new();
     shard.become_leader();
     shard.commit_all();
-    execute(&mut shard, Command::ActivateRules(ActivateRules { version: 2 }));
+    execute(&mut shard, Command::UpgradeStateMachine(UpgradeStateMachine { version: 2 }));
     let is_in_lane_1 = |id: &String| home_lane(&shoe_id(), &id.parse().expect("valid id"), 2) == 1;
     let buyer =
         (0..100).map(|suffix| format!("ann-{suffix}")).find(is_in_lane_1).expect("half of all ids match");
-    let send_attempt = |shard: &mut ShardHarness, key: &str, sent_at: LogTime| {
+    let send_attempt = |shard: &mut ShardHarness, key: &str, sent_at: UnixMillis| {
         let op = shard.reserve_op(&buyer, key, 1);
         let request = LeaderRequest { sent_at, ..shard.build_request(op) };
         shard.send(request, "attempt");

@@ -1,7 +1,7 @@
 //! Tests of log time (the leader's clock that timestamps log entries) across ticks, failovers, restarts and
 //! the expiry of many reservations at once.
 
-use engine::{LogDuration, LogTime, ShardResponse};
+use engine::{DurationMillis, ShardResponse, UnixMillis};
 use node::shard::clock::{LogTimeEstimate, NodeTime};
 use node::shard::message::ShardMessage;
 use node::shard::request::LeaderReply;
@@ -43,11 +43,11 @@ fn log_time_continues_across_failover_despite_wrong_wall_clock() {
     shard.handle_message(ShardMessage::LocalLeaderChanged(Some(shard.leader_term)));
     shard.commit_blank();
     let own_estimate = shard.now();
-    assert_eq!(own_estimate, before.after(LogDuration(500)));
+    assert_eq!(own_estimate, before.after(DurationMillis(500)));
     let term = shard.leader_term.term - 1;
-    let wall = LogTime(shard.clock_reading.wall_ms);
+    let wall = UnixMillis(shard.clock_reading.wall_ms);
     let estimate = |delay_ms: u64| NodeTime {
-        estimate: Some(LogTimeEstimate { term, log_time: before.after(LogDuration(500 - delay_ms)) }),
+        estimate: Some(LogTimeEstimate { term, log_time: before.after(DurationMillis(500 - delay_ms)) }),
         wall,
     };
     shard.handle_message(ShardMessage::NodeTimes(vec![
@@ -55,7 +55,7 @@ fn log_time_continues_across_failover_despite_wrong_wall_clock() {
         estimate(10),
         NodeTime { estimate: None, wall },
     ]));
-    assert_eq!(shard.now(), before.after(LogDuration(490)), "the estimate with the least delay wins");
+    assert_eq!(shard.now(), before.after(DurationMillis(490)), "the estimate with the least delay wins");
 }
 
 #[test]
@@ -86,9 +86,9 @@ fn clock_is_anchored_after_newest_entry_is_applied() {
     let old_proposal = old_leader.proposed_batches.remove(0);
     let mut shard = ShardHarness::new();
     shard.clock_reading.wall_ms += 7_000;
-    let correct_time = LogTime(shard.clock_reading.wall_ms);
+    let correct_time = UnixMillis(shard.clock_reading.wall_ms);
     let times = [correct_time.0 - 3_600_000, correct_time.0]
-        .map(|wall| NodeTime { estimate: None, wall: LogTime(wall) });
+        .map(|wall| NodeTime { estimate: None, wall: UnixMillis(wall) });
     let old_term = shard.leader_term;
     shard.leader_term.term += 1;
     shard.handle_message(ShardMessage::LocalLeaderChanged(Some(shard.leader_term)));
@@ -99,7 +99,7 @@ fn clock_is_anchored_after_newest_entry_is_applied() {
     shard.commit_oldest();
     shard.leader_term = new_term;
     shard.commit_blank();
-    assert_eq!(shard.now(), correct_time.after(LogDuration(40)));
+    assert_eq!(shard.now(), correct_time.after(DurationMillis(40)));
 }
 
 #[test]
@@ -113,20 +113,20 @@ fn follower_uses_leader_time_over_wall_clock() {
     shard.handle_message(ShardMessage::LeaderTime { leader_term: shard.leader_term, log_time: leader.now() });
     assert_eq!(shard.now(), leader.now());
     shard.advance_ms(500);
-    assert_eq!(shard.now(), leader.now().after(LogDuration(500)));
+    assert_eq!(shard.now(), leader.now().after(DurationMillis(500)));
 }
 
 #[test]
 fn clock_correction_stops_without_quorum() {
     let mut shard = ShardHarness::leader_with_stock(1);
-    let ahead = NodeTime { estimate: None, wall: shard.now().after(LogDuration(60_000)) };
+    let ahead = NodeTime { estimate: None, wall: shard.now().after(DurationMillis(60_000)) };
     shard.handle_message(ShardMessage::NodeTimes(vec![ahead]));
     let before = shard.now();
     shard.clock_reading.boot_ms += 10_000;
-    assert_eq!(shard.now(), before.after(LogDuration(10_010)));
+    assert_eq!(shard.now(), before.after(DurationMillis(10_010)));
     shard.handle_message(ShardMessage::NodeTimes(Vec::new()));
     shard.clock_reading.boot_ms += 10_000;
-    assert_eq!(shard.now(), before.after(LogDuration(20_010)));
+    assert_eq!(shard.now(), before.after(DurationMillis(20_010)));
 }
 
 /// A rejoining node can receive a batch long after it was proposed, if its leader had no quorum meanwhile.
@@ -227,7 +227,7 @@ fn leader_needs_fast_ticks_while_work_is_pending() {
     assert!(!needs_fast_ticks(&shard), "the hold expires in a second");
     shard.advance_ms(800);
     let poll_after = shard.poll_expiry().map(|decision| decision.poll_after);
-    assert_eq!(poll_after, Some(LogDuration(200)), "the expiry actor wakes when the hold expires");
+    assert_eq!(poll_after, Some(DurationMillis(200)), "the expiry actor wakes when the hold expires");
 }
 
 #[test]

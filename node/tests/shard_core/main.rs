@@ -10,11 +10,11 @@ mod lanes;
 mod log_time;
 mod payments;
 mod queue_joins;
-mod rules_version;
 mod stage_latency;
+mod state_machine_version;
 
 use engine::command::Cancel;
-use engine::{Command, LogTime, Refusal, ReservationId, ShardId};
+use engine::{Command, Refusal, ReservationId, ShardId, UnixMillis};
 use harness::ShardHarness;
 use node::shard::clock::NodeTime;
 use node::shard::message::ShardMessage;
@@ -109,7 +109,7 @@ fn request_older_than_term_is_replayed_or_refused_but_not_executed() {
     shard.submit("a", stored.clone());
     shard.flush();
     shard.commit_oldest();
-    let earlier = LogTime(harness::START_TIME.0 - 1);
+    let earlier = UnixMillis(harness::START_TIME.0 - 1);
     for (name, op) in [("b", stored), ("c", shard.reserve_op("bob", "1", 1))] {
         let request = LeaderRequest { sent_at: earlier, ..shard.build_request(op) };
         shard.send(request, name);
@@ -337,7 +337,7 @@ fn refusal_fences_earlier_sends_of_its_key() {
     shard.advance_ms(60_000);
     shard.commit_all();
     assert_eq!(shard.available_units(), 1, "ann's hold has expired");
-    let late = node::shard::request::LeaderRequest { not_after: LogTime(u64::MAX), ..first };
+    let late = node::shard::request::LeaderRequest { not_after: UnixMillis(u64::MAX), ..first };
     shard.send(late, "late");
     shard.flush();
     shard.finish_leadership_check(true);
@@ -370,7 +370,7 @@ fn deadline_resolves_all_waiters() {
     assert!(is_not_executed(shard.replies.get("read"), NotExecutedReason::Expired));
     let op = shard.reserve_op("cid", "1", 1);
     let mut request = shard.build_request(op);
-    request.not_after = LogTime(request.sent_at.0 - 1);
+    request.not_after = UnixMillis(request.sent_at.0 - 1);
     shard.send(request, "stale");
     assert!(is_not_executed(shard.replies.get("stale"), NotExecutedReason::Expired));
 }
@@ -388,7 +388,7 @@ fn leader_term_survives_snapshot_install() {
     shard.install_snapshot(engine);
     assert_eq!(shard.replies.get("inflight"), Some(&LeaderReply::Unknown));
     shard.commit_blank();
-    let wall = LogTime(shard.clock_reading.wall_ms);
+    let wall = UnixMillis(shard.clock_reading.wall_ms);
     shard.handle_message(ShardMessage::NodeTimes(vec![NodeTime { estimate: None, wall }]));
     assert_eq!(shard.core.leader_info().map(|info| info.leader_term), Some(shard.leader_term));
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use engine::limits::PROVIDER_PAYMENT_GRACE;
-use engine::{AccountName, LogDuration, PaymentMode};
+use engine::{AccountName, DurationMillis, PaymentMode};
 use node::shard::message::ShardMessage;
 use node::shard::payment_admission::PaymentAdmission;
 use node::shard::request::{LeaderReply, NotExecutedReason};
@@ -27,8 +27,8 @@ impl FakePaymentAdmission {
 }
 
 impl PaymentAdmission for FakePaymentAdmission {
-    fn try_admit(&self, account: &AccountName, timeout: LogDuration) -> bool {
-        let expected_timeout = LogDuration(60_000 + PROVIDER_PAYMENT_GRACE.0);
+    fn try_admit(&self, account: &AccountName, timeout: DurationMillis) -> bool {
+        let expected_timeout = DurationMillis(60_000 + PROVIDER_PAYMENT_GRACE.0);
         assert_eq!((&**account, timeout), ("main", expected_timeout));
         let is_admitted = !self.is_closed.load(Ordering::Relaxed);
         self.slots.fetch_add(i64::from(is_admitted), Ordering::Relaxed);

@@ -1,21 +1,21 @@
 //! How the leader handles requests to join a queue of waiting buyers.
 
-use engine::command::ActivateRules;
+use engine::command::UpgradeStateMachine;
 use engine::waiting_lists::{JoinRequest, QueueSettings, SaleMode, WaitingListCommand, WaitingListName};
-use engine::{Command, LogDuration, Refusal};
+use engine::{Command, DurationMillis, Refusal};
 use node::shard::message::ShardMessage;
 use node::shard::request::{LeaderReply, NotExecutedReason, ShardOp};
 
 use crate::harness::ShardHarness;
 use crate::{is_done, is_not_executed};
 
-fn access_op(command: WaitingListCommand) -> ShardOp {
+fn waiting_list_op(command: WaitingListCommand) -> ShardOp {
     ShardOp::Command(Command::WaitingList(Box::new(command)), None)
 }
 
 fn join_queue_op(buyer: &str, group: &str) -> ShardOp {
     let request = JoinRequest::Queue(group.parse().expect("valid id"));
-    access_op(WaitingListCommand::Join(buyer.parse().expect("valid id"), request))
+    waiting_list_op(WaitingListCommand::Join(buyer.parse().expect("valid id"), request))
 }
 
 /// Returns a leader with a queue for `shoe`, which `ann` has joined.
@@ -24,15 +24,15 @@ fn leader_with_queue() -> ShardHarness {
     let mode = SaleMode::Queue(QueueSettings {
         max_active: 1,
         admit_per_minute: None,
-        admission_duration: LogDuration::from_secs(60),
+        admission_duration: DurationMillis::from_secs(60),
         opens_at: None,
         max_waiting: 10,
         paused: false,
         message: None,
     });
     for op in [
-        ShardOp::Command(Command::ActivateRules(ActivateRules { version: 2 }), None),
-        access_op(WaitingListCommand::SetMode {
+        ShardOp::Command(Command::UpgradeStateMachine(UpgradeStateMachine { version: 2 }), None),
+        waiting_list_op(WaitingListCommand::SetMode {
             group: "shoe".parse().expect("valid id"),
             mode,
             force: false,
@@ -53,7 +53,10 @@ fn repeated_and_refused_joins_need_a_leadership_check_but_no_log_entry() {
     let queue = WaitingListName::Queue("shoe".parse().expect("valid id"));
     shard.submit("again", join_queue_op("ann", "shoe"));
     shard.submit("unknown group", join_queue_op("ann", "hat"));
-    shard.submit("no place", access_op(WaitingListCommand::Leave("bob".parse().expect("valid id"), queue)));
+    shard.submit(
+        "no place",
+        waiting_list_op(WaitingListCommand::Leave("bob".parse().expect("valid id"), queue)),
+    );
     shard.flush();
     assert!(shard.proposed_batches.is_empty() && shard.replies.is_empty());
     shard.finish_leadership_check(true);

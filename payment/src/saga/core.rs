@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 
 use engine::types::saga::{PaymentTask, PaymentTaskReport, ProviderResult, SagaTasks};
 use engine::types::text::AccountName;
-use engine::{LogDuration, LogTime, ReservationId, ShardId};
+use engine::{DurationMillis, ReservationId, ShardId, UnixMillis};
 
 use super::dispatch;
 use super::outcome_handler::{Alarm, OutcomeHandler, TaskDecision};
@@ -46,9 +46,9 @@ impl OperationId {
 pub enum SagaAction {
     /// Wait until the rate limiter lets a payment start, given this account and deadline, then call
     /// [`SagaCore::on_start_permit`].
-    AwaitStart(OperationId, AccountName, LogTime),
+    AwaitStart(OperationId, AccountName, UnixMillis),
     /// Send this call, prioritized by its deadline, then call [`SagaCore::on_call_outcome`].
-    Call(OperationId, Box<ProviderCall>, LogTime),
+    Call(OperationId, Box<ProviderCall>, UnixMillis),
     /// Record this report in the Raft log, then call [`SagaCore::on_report_result`].
     Report(OperationId, PaymentTaskReport),
     /// Cancel this permit request or call. A call that has already been sent is not interrupted.
@@ -57,13 +57,13 @@ pub enum SagaAction {
     Alarm(Alarm),
 }
 
-/// Saga state for all shards that this node leads. Each shard has its own clock ([`LogTime`]), derived from
+/// Saga state for all shards that this node leads. Each shard has its own clock ([`UnixMillis`]), derived from
 /// the timestamps in its Raft log. `now` is always the time of the shard concerned.
 #[derive(Debug)]
 pub struct SagaCore {
     led_shards: BTreeSet<ShardId>,
     entries: TaskTable,
-    timers: BTreeMap<ShardId, BTreeSet<(LogTime, JobId)>>,
+    timers: BTreeMap<ShardId, BTreeSet<(UnixMillis, JobId)>>,
     policy: RetryPolicy,
     jitter: JitterRng,
     last_sequence: u64,
@@ -85,14 +85,14 @@ impl SagaCore {
     }
 
     /// Starts running the tasks of `shard`, which this node now leads. `tasks` is the complete list.
-    pub fn on_leader_elected(&mut self, now: LogTime, shard: ShardId, tasks: Vec<PaymentTask>) {
+    pub fn on_leader_elected(&mut self, now: UnixMillis, shard: ShardId, tasks: Vec<PaymentTask>) {
         self.led_shards.insert(shard);
         let all_jobs = JobId::range(shard, RESERVATION_ID_MIN, RESERVATION_ID_MAX);
         self.replace_tasks(now, all_jobs, tasks);
     }
 
     /// Replaces the tasks of the given reservations. Ignored unless this node leads `shard`.
-    pub fn update_tasks(&mut self, now: LogTime, shard: ShardId, updates: Vec<SagaTasks>) {
+    pub fn update_tasks(&mut self, now: UnixMillis, shard: ShardId, updates: Vec<SagaTasks>) {
         if !self.led_shards.contains(&shard) {
             return;
         }
@@ -105,7 +105,7 @@ impl SagaCore {
     pub fn on_leader_lost(&mut self, shard: ShardId) {
         self.led_shards.remove(&shard);
         self.replace_tasks(
-            LogTime(0),
+            UnixMillis(0),
             JobId::range(shard, RESERVATION_ID_MIN, RESERVATION_ID_MAX),
             Vec::new(),
         );
@@ -113,16 +113,16 @@ impl SagaCore {
     }
 
     /// Handles the result of a start permit request. If it was not granted, retries after a backoff.
-    pub fn on_start_permit(&mut self, now: LogTime, op_id: OperationId, is_granted: bool) {
+    pub fn on_start_permit(&mut self, now: UnixMillis, op_id: OperationId, is_granted: bool) {
         let Some((job, mut entry)) = self.take_entry(op_id) else { return };
         if !is_granted {
-            return self.retry_later(now, job, entry, LogDuration(0));
+            return self.retry_later(now, job, entry, DurationMillis(0));
         }
         entry.pending_results.push_back(ProviderResult::StartedWithWindow(self.policy.payment_window));
         self.advance(now, job, entry);
     }
 
-    pub fn on_call_outcome(&mut self, now: LogTime, op_id: OperationId, outcome: CallOutcome) {
+    pub fn on_call_outcome(&mut self, now: UnixMillis, op_id: OperationId, outcome: CallOutcome) {
         let Some((job, mut entry)) = self.take_entry(op_id) else { return };
         let TaskState::Calling { endpoint, .. } = entry.state else { return self.entries.insert(job, entry) };
         let progress = &mut entry.progress;
@@ -143,7 +143,7 @@ impl SagaCore {
             TaskDecision::Retry(min_delay) => {
                 let min_delay =
                     min_delay.map_or(0, |min_delay| u64::try_from(min_delay.as_millis()).unwrap_or(u64::MAX));
-                self.retry_later(now, job, entry, LogDuration(min_delay));
+                self.retry_later(now, job, entry, DurationMillis(min_delay));
             }
             TaskDecision::PollLater => {
                 entry.queue_results(Vec::new());
@@ -154,18 +154,18 @@ impl SagaCore {
 
     pub fn on_report_result(
         &mut self,
-        now: LogTime,
+        now: UnixMillis,
         op_id: OperationId,
         result: Result<ReportStatus, ReportError>,
     ) {
         let Some((job, mut entry)) = self.take_entry(op_id) else { return };
-        let Ok(status) = result else { return self.retry_later(now, job, entry, LogDuration(0)) };
+        let Ok(status) = result else { return self.retry_later(now, job, entry, DurationMillis(0)) };
         entry.on_reported(status);
         self.report_or_poll(now, job, entry);
     }
 
     /// Advances all tasks of `shard` whose timers have expired.
-    pub fn on_timer(&mut self, now: LogTime, shard: ShardId) {
+    pub fn on_timer(&mut self, now: UnixMillis, shard: ShardId) {
         while self.wake_at(shard).is_some_and(|at| at <= now) {
             let earliest = self.timers.get_mut(&shard).and_then(BTreeSet::pop_first);
             if let Some((_, job)) = earliest
@@ -177,7 +177,7 @@ impl SagaCore {
     }
 
     /// Returns when [`SagaCore::on_timer`] must next be called for `shard`.
-    pub fn wake_at(&self, shard: ShardId) -> Option<LogTime> {
+    pub fn wake_at(&self, shard: ShardId) -> Option<UnixMillis> {
         self.timers.get(&shard)?.first().map(|(at, _)| *at)
     }
 
@@ -200,12 +200,12 @@ impl SagaCore {
     }
 
     /// Returns the shard and start time of the oldest task in `phase`.
-    pub fn oldest_task(&self, phase: PaymentPhase) -> Option<(ShardId, LogTime)> {
+    pub fn oldest_task(&self, phase: PaymentPhase) -> Option<(ShardId, UnixMillis)> {
         self.entries.oldest_task(phase)
     }
 
     /// Replaces all jobs in `range` with those of `tasks`.
-    fn replace_tasks(&mut self, now: LogTime, range: RangeInclusive<JobId>, tasks: Vec<PaymentTask>) {
+    fn replace_tasks(&mut self, now: UnixMillis, range: RangeInclusive<JobId>, tasks: Vec<PaymentTask>) {
         let tasks: BTreeMap<JobId, PaymentTask> =
             tasks.into_iter().map(|task| (JobId::for_task(range.start().shard, &task), task)).collect();
         let obsolete: Vec<JobId> =
@@ -214,7 +214,7 @@ impl SagaCore {
         tasks.into_iter().for_each(|(job, task)| self.upsert(now, job, task));
     }
 
-    fn upsert(&mut self, now: LogTime, job: JobId, task: PaymentTask) {
+    fn upsert(&mut self, now: UnixMillis, job: JobId, task: PaymentTask) {
         let Some(mut entry) = self.entries.remove(&job) else {
             return self.start(now, job, TaskEntry::new(task, None, now));
         };
@@ -236,7 +236,7 @@ impl SagaCore {
 
     /// Starts a task. A refund recheck first waits for a uniformly random delay, so that a leader change or a
     /// mass refund does not cause a burst of polls.
-    fn start(&mut self, now: LogTime, job: JobId, mut entry: TaskEntry) {
+    fn start(&mut self, now: UnixMillis, job: JobId, mut entry: TaskEntry) {
         if !entry.is_recheck() {
             return self.advance(now, job, entry);
         }
@@ -275,7 +275,7 @@ impl SagaCore {
     }
 
     /// Advances a task: reports a pending result if there is one, and otherwise runs the next planned step.
-    fn advance(&mut self, now: LogTime, job: JobId, mut entry: TaskEntry) {
+    fn advance(&mut self, now: UnixMillis, job: JobId, mut entry: TaskEntry) {
         if entry.pending_results.is_empty() {
             match plan::next_step(&entry.task, &entry.progress, now) {
                 NextStep::AwaitStart => {
@@ -295,7 +295,7 @@ impl SagaCore {
                     entry.state = TaskState::Calling { sequence: op_id.sequence, endpoint: call.endpoint };
                     entry.on_call(&call, now);
                     // Rechecks have the lowest priority.
-                    let deadline = if entry.is_recheck() { LogTime::NEVER } else { entry.task.deadline };
+                    let deadline = if entry.is_recheck() { UnixMillis::NEVER } else { entry.task.deadline };
                     self.actions.push(SagaAction::Call(op_id, Box::new(call), deadline));
                     return self.entries.insert(job, entry);
                 }
@@ -305,7 +305,7 @@ impl SagaCore {
     }
 
     /// Reports the next pending result, or schedules a poll if there is none.
-    fn report_or_poll(&mut self, now: LogTime, job: JobId, mut entry: TaskEntry) {
+    fn report_or_poll(&mut self, now: UnixMillis, job: JobId, mut entry: TaskEntry) {
         let Some(report) = entry.next_report() else { return self.poll_later(now, job, entry) };
         let op_id = self.next_op_id(job);
         entry.state = TaskState::Reporting { sequence: op_id.sequence };
@@ -314,7 +314,7 @@ impl SagaCore {
     }
 
     /// Schedules a retry with exponential backoff.
-    fn retry_later(&mut self, now: LogTime, job: JobId, mut entry: TaskEntry, min_delay: LogDuration) {
+    fn retry_later(&mut self, now: UnixMillis, job: JobId, mut entry: TaskEntry, min_delay: DurationMillis) {
         entry.progress.failure_count = entry.progress.failure_count.saturating_add(1);
         let delay = self.jitter.equal_jitter(self.policy.backoff(&entry.task, entry.progress.failure_count));
         self.schedule_wakeup(now, job, entry, delay.max(min_delay));
@@ -322,7 +322,7 @@ impl SagaCore {
 
     /// Schedules the next poll, which reads the intent or refund again. Polls immediately if a new webhook
     /// event has arrived.
-    fn poll_later(&mut self, now: LogTime, job: JobId, mut entry: TaskEntry) {
+    fn poll_later(&mut self, now: UnixMillis, job: JobId, mut entry: TaskEntry) {
         if entry.has_new_event() {
             entry.restart_fetch();
             return self.advance(now, job, entry);
@@ -335,14 +335,14 @@ impl SagaCore {
         self.schedule_wakeup(now, job, entry, delay);
     }
 
-    fn schedule_wakeup(&mut self, now: LogTime, job: JobId, mut entry: TaskEntry, wait: LogDuration) {
-        let wake_at = now.after(wait).min(entry.final_check_at().unwrap_or(LogTime::NEVER));
+    fn schedule_wakeup(&mut self, now: UnixMillis, job: JobId, mut entry: TaskEntry, wait: DurationMillis) {
+        let wake_at = now.after(wait).min(entry.final_check_at().unwrap_or(UnixMillis::NEVER));
         entry.state = TaskState::Waiting(wake_at);
         self.timers.entry(job.shard).or_default().insert((wake_at, job));
         self.entries.insert(job, entry);
     }
 
-    fn cancel_timer(&mut self, wake_at: LogTime, job: JobId) {
+    fn cancel_timer(&mut self, wake_at: UnixMillis, job: JobId) {
         if let Some(timers) = self.timers.get_mut(&job.shard) {
             timers.remove(&(wake_at, job));
         }

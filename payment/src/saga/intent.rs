@@ -1,7 +1,7 @@
 //! Handles the outcomes of a payment task's calls on its intent. A fetch is a call that only reads the
 //! intent.
 
-use engine::LogTime;
+use engine::UnixMillis;
 use engine::types::saga::{PaymentTask, PaymentTaskStep, ProviderResult};
 use engine::types::text::{DeclineCode, IntentId};
 
@@ -232,8 +232,8 @@ fn failure_code(handler: &OutcomeHandler<'_>, intent_code: Option<&str>, fallbac
     )
 }
 
-fn capture_before(intent: &Intent) -> Option<LogTime> {
-    intent.capture_before().map(|seconds| LogTime(seconds.saturating_mul(1_000)))
+fn capture_before(intent: &Intent) -> Option<UnixMillis> {
+    intent.capture_before().map(|seconds| UnixMillis(seconds.saturating_mul(1_000)))
 }
 
 /// Returns whether `task` cancels this intent and the intent is now cancelled. Ignores the amount, which may

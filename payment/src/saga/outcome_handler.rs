@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use engine::types::saga::{PaymentTask, PaymentTaskStep, ProviderResult};
-use engine::{LogTime, ReservationId};
+use engine::{ReservationId, UnixMillis};
 
 use super::progress::{FetchState, StepRefusal, TaskProgress};
 use super::sanitize;
@@ -17,7 +17,7 @@ use crate::client::{RefusedRequest, Retry};
 pub(super) struct OutcomeHandler<'a> {
     pub(super) task: &'a PaymentTask,
     pub(super) progress: &'a mut TaskProgress,
-    pub(super) now: LogTime,
+    pub(super) now: UnixMillis,
     pub(super) alarms: Vec<AlarmCause>,
 }
 

@@ -1,7 +1,7 @@
 //! Payment phases. They are the label values of the metric that reports the age of pending tasks (provider
 //! operations).
 
-use engine::LogTime;
+use engine::UnixMillis;
 use engine::types::saga::{PaymentTask, PaymentTaskStep};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,7 +46,7 @@ impl PaymentPhase {
     pub(super) fn for_task(task: &PaymentTask) -> Option<PaymentPhase> {
         match task.step {
             PaymentTaskStep::Start => Some(PaymentPhase::Queue),
-            PaymentTaskStep::Poll { .. } if task.deadline == LogTime::NEVER => None,
+            PaymentTaskStep::Poll { .. } if task.deadline == UnixMillis::NEVER => None,
             PaymentTaskStep::Create { .. }
             | PaymentTaskStep::Confirm { .. }
             | PaymentTaskStep::Poll { .. } => Some(PaymentPhase::Authorize),

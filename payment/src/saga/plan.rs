@@ -1,7 +1,7 @@
 //! Chooses a payment task's next step from its progress and the current time. See [`PaymentTaskStep`] for the kinds
 //! of task.
 
-use engine::LogTime;
+use engine::UnixMillis;
 use engine::types::saga::{PaymentTask, PaymentTaskStep, ProviderResult};
 use engine::types::text::IntentId;
 
@@ -23,7 +23,7 @@ pub(super) enum NextStep {
 
 /// Returns the next step. Request bodies of writes depend only on `task`; `progress` selects which request to
 /// send and which idempotency key it uses.
-pub(super) fn next_step(task: &PaymentTask, progress: &TaskProgress, now: LogTime) -> NextStep {
+pub(super) fn next_step(task: &PaymentTask, progress: &TaskProgress, now: UnixMillis) -> NextStep {
     let (is_overdue, exhausted_keys) = (now >= task.deadline, progress.exhausted_key_count);
     match &task.step {
         // The engine abandons a payment attempt at its deadline, so starting it now is pointless.

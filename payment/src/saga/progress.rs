@@ -5,13 +5,13 @@
 
 use engine::types::saga::PaymentTask;
 use engine::types::text::DeclineCode;
-use engine::{LogDuration, LogTime};
+use engine::{DurationMillis, UnixMillis};
 
 use crate::client::Refund;
 
 /// Task age after which an idempotency key is not reused without fetching the object first. The provider
 /// keeps keys for 24 hours; the one-hour margin covers clock skew and delayed requests.
-const KEY_REUSE_AGE_MAX: LogDuration = LogDuration::from_secs(23 * 3_600);
+const KEY_REUSE_AGE_MAX: DurationMillis = DurationMillis::from_secs(23 * 3_600);
 
 /// Whether the provider's object must be fetched before the next write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -63,13 +63,13 @@ pub(super) struct TaskProgress {
     /// Whether the intent's charge is disputed, read together with `captured_amount`.
     pub(super) is_disputed: bool,
     /// When the latest read was requested.
-    pub(super) last_read_at: LogTime,
+    pub(super) last_read_at: UnixMillis,
 }
 
 impl TaskProgress {
     /// Returns whether to fetch the object before writing to it. After 23 hours every write needs a fetch,
     /// because the provider may have expired the key and would execute a repeated request again.
-    pub(super) fn must_fetch(&self, task: &PaymentTask, now: LogTime) -> bool {
+    pub(super) fn must_fetch(&self, task: &PaymentTask, now: UnixMillis) -> bool {
         match self.fetch_state {
             FetchState::Required
             | FetchState::ListRefunds
@@ -104,6 +104,6 @@ impl TaskProgress {
     }
 }
 
-pub(super) fn keys_may_have_expired(task: &PaymentTask, now: LogTime) -> bool {
+pub(super) fn keys_may_have_expired(task: &PaymentTask, now: UnixMillis) -> bool {
     now.since(task.step_started_at) >= KEY_REUSE_AGE_MAX
 }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use engine::types::saga::{PaymentTask, PaymentTaskStep};
-use engine::{LogDuration, LogTime};
+use engine::{DurationMillis, UnixMillis};
 
 use crate::config::Config;
 
@@ -12,33 +12,33 @@ use crate::config::Config;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RetryPolicy {
     /// Backoff after the first failure. Doubles with each further failure.
-    pub initial_backoff: LogDuration,
+    pub initial_backoff: DurationMillis,
     /// Maximum backoff while a buyer is waiting.
-    pub authorize_backoff_max: LogDuration,
+    pub authorize_backoff_max: DurationMillis,
     /// Maximum backoff for captures, cancellations and refunds.
-    pub settlement_backoff_max: LogDuration,
+    pub settlement_backoff_max: DurationMillis,
     /// Initial interval between polls of an object in progress. Doubles with each poll.
-    pub initial_poll_interval: LogDuration,
+    pub initial_poll_interval: DurationMillis,
     /// Maximum interval between polls of an intent. Webhook events trigger earlier polls.
-    pub intent_poll_interval_max: LogDuration,
+    pub intent_poll_interval_max: DurationMillis,
     /// Maximum interval between polls of a refund, which may be pending for days.
-    pub refund_poll_interval_max: LogDuration,
+    pub refund_poll_interval_max: DurationMillis,
     /// Interval between polls of a succeeded refund.
-    pub refund_recheck_interval: LogDuration,
+    pub refund_recheck_interval: DurationMillis,
     /// Time that a buyer has to authorize a payment. It has no jitter.
-    pub payment_window: LogDuration,
+    pub payment_window: DurationMillis,
 }
 
 impl Default for RetryPolicy {
     fn default() -> RetryPolicy {
         RetryPolicy {
-            initial_backoff: LogDuration(500),
-            authorize_backoff_max: LogDuration::from_secs(5),
-            settlement_backoff_max: LogDuration::from_secs(60),
-            initial_poll_interval: LogDuration::from_secs(2),
-            intent_poll_interval_max: LogDuration::from_secs(20),
-            refund_poll_interval_max: LogDuration::from_secs(600),
-            refund_recheck_interval: LogDuration::from_secs(24 * 3_600),
+            initial_backoff: DurationMillis(500),
+            authorize_backoff_max: DurationMillis::from_secs(5),
+            settlement_backoff_max: DurationMillis::from_secs(60),
+            initial_poll_interval: DurationMillis::from_secs(2),
+            intent_poll_interval_max: DurationMillis::from_secs(20),
+            refund_poll_interval_max: DurationMillis::from_secs(600),
+            refund_recheck_interval: DurationMillis::from_secs(24 * 3_600),
             payment_window: engine::limits::PAYMENT_WINDOW,
         }
     }
@@ -48,7 +48,7 @@ impl RetryPolicy {
     /// Returns the default policy with the configured `refund_recheck_interval` and payment window.
     pub fn from_config(config: &Config) -> RetryPolicy {
         let convert =
-            |duration: Duration| LogDuration(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX));
+            |duration: Duration| DurationMillis(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX));
         RetryPolicy {
             refund_recheck_interval: convert(config.refund_recheck_interval),
             payment_window: convert(config.payment_window),
@@ -57,10 +57,10 @@ impl RetryPolicy {
     }
 
     /// Returns the backoff after `failures` consecutive failures, counted from 1.
-    pub(super) fn backoff(&self, task: &PaymentTask, failures: u32) -> LogDuration {
+    pub(super) fn backoff(&self, task: &PaymentTask, failures: u32) -> DurationMillis {
         let cap = match task.step {
             // No buyer is waiting: a webhook event arrived for a finished payment.
-            PaymentTaskStep::Poll { .. } if task.deadline == LogTime::NEVER => self.settlement_backoff_max,
+            PaymentTaskStep::Poll { .. } if task.deadline == UnixMillis::NEVER => self.settlement_backoff_max,
             PaymentTaskStep::Start
             | PaymentTaskStep::Create { .. }
             | PaymentTaskStep::Confirm { .. }
@@ -74,7 +74,7 @@ impl RetryPolicy {
     }
 
     /// Returns the interval before the next poll, given the number of earlier `polls`.
-    pub(super) fn poll_interval(&self, task: &PaymentTask, polls: u32) -> LogDuration {
+    pub(super) fn poll_interval(&self, task: &PaymentTask, polls: u32) -> DurationMillis {
         let cap = match task.step {
             PaymentTaskStep::Recheck { .. } => return self.refund_recheck_interval,
             PaymentTaskStep::Refund { .. } | PaymentTaskStep::Compensate { .. } => {
@@ -96,14 +96,14 @@ impl JitterRng {
     }
 
     /// Returns a random duration between half of `delay` and `delay`.
-    pub(super) fn equal_jitter(&mut self, delay: LogDuration) -> LogDuration {
+    pub(super) fn equal_jitter(&mut self, delay: DurationMillis) -> DurationMillis {
         let half = delay.0 / 2;
-        LogDuration(delay.0 - self.next_u64() % (half + 1))
+        DurationMillis(delay.0 - self.next_u64() % (half + 1))
     }
 
     /// Returns a random duration between zero and `delay`.
-    pub(super) fn full_jitter(&mut self, delay: LogDuration) -> LogDuration {
-        LogDuration(self.next_u64() % delay.0.saturating_add(1))
+    pub(super) fn full_jitter(&mut self, delay: DurationMillis) -> DurationMillis {
+        DurationMillis(self.next_u64() % delay.0.saturating_add(1))
     }
 
     pub(super) fn next_u64(&mut self) -> u64 {
@@ -116,9 +116,9 @@ impl JitterRng {
 }
 
 /// Returns `initial * 2^exponent`, limited to `cap`.
-fn exponential_delay(initial: LogDuration, exponent: u32, cap: LogDuration) -> LogDuration {
+fn exponential_delay(initial: DurationMillis, exponent: u32, cap: DurationMillis) -> DurationMillis {
     let factor = 1_u64.checked_shl(exponent).unwrap_or(u64::MAX);
-    LogDuration(initial.0.saturating_mul(factor).min(cap.0))
+    DurationMillis(initial.0.saturating_mul(factor).min(cap.0))
 }
 
 #[cfg(test)]
@@ -128,7 +128,7 @@ mod tests {
     #[test]
     fn backoff_doubles_up_to_cap() {
         let waits = [0, 1, 2, 3, 4, 63, 64, 1_000]
-            .map(|exponent| exponential_delay(LogDuration(500), exponent, LogDuration(5_000)).0);
+            .map(|exponent| exponential_delay(DurationMillis(500), exponent, DurationMillis(5_000)).0);
         assert_eq!(waits, [500, 1_000, 2_000, 4_000, 5_000, 5_000, 5_000, 5_000]);
     }
 
@@ -136,7 +136,7 @@ mod tests {
     fn equal_jitter_is_bounded_and_deterministic() {
         let sample = |seed| {
             let mut jitter = JitterRng::new(seed);
-            (0..1_000).map(|_| jitter.equal_jitter(LogDuration(1_000)).0).collect::<Vec<_>>()
+            (0..1_000).map(|_| jitter.equal_jitter(DurationMillis(1_000)).0).collect::<Vec<_>>()
         };
         let waits = sample(7);
         assert!(waits.iter().all(|wait| (500..=1_000).contains(wait)));

@@ -3,7 +3,7 @@
 
 use engine::saga::{ObservedPayment, ObservedRefund, PaymentTaskStep, ProviderResult};
 use engine::view::{self, RefundStatus};
-use engine::{DisputeCode, LogTime};
+use engine::{DisputeCode, UnixMillis};
 
 use super::outcome_handler::{AlarmCause, OutcomeHandler, TaskDecision};
 use super::progress::FetchState;
@@ -71,7 +71,7 @@ fn observed_refund(refund: &Refund) -> Option<ObservedRefund> {
 
 fn observed_dispute(dispute: &Dispute) -> Option<view::Dispute> {
     let code = |text: &str| DisputeCode::new(&sanitize::decline_code(text)).ok();
-    let time = |seconds: u64| LogTime(seconds.saturating_mul(1_000));
+    let time = |seconds: u64| UnixMillis(seconds.saturating_mul(1_000));
     let due_by = dispute.evidence_details.as_ref().and_then(|evidence| evidence.due_by);
     Some(view::Dispute {
         id: dispute.id.parse().ok()?,

@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use engine::LogTime;
+use engine::UnixMillis;
 use engine::types::saga::{PaymentTask, PaymentTaskReport, PaymentTaskStep, ProviderResult};
 
 use super::outcome_handler::AlarmCause;
@@ -18,7 +18,7 @@ use crate::client::{Endpoint, ProviderCall};
 #[derive(Clone, Copy, Debug)]
 pub(super) enum TaskState {
     /// A timer that expires at this time.
-    Waiting(LogTime),
+    Waiting(UnixMillis),
     /// A permit to start the payment.
     AwaitingStart { sequence: u64 },
     /// A provider call.
@@ -31,7 +31,7 @@ pub(super) enum TaskState {
 pub(super) struct TaskEntry {
     pub(super) task: PaymentTask,
     /// When this node received the task.
-    pub(super) received_at: LogTime,
+    pub(super) received_at: UnixMillis,
     pub(super) progress: TaskProgress,
     pub(super) state: TaskState,
     /// Results that have yet to be reported, in order.
@@ -50,7 +50,11 @@ pub(super) struct TaskEntry {
 }
 
 impl TaskEntry {
-    pub(super) fn new(task: PaymentTask, last_reported: Option<ProviderResult>, now: LogTime) -> TaskEntry {
+    pub(super) fn new(
+        task: PaymentTask,
+        last_reported: Option<ProviderResult>,
+        now: UnixMillis,
+    ) -> TaskEntry {
         TaskEntry {
             last_received_event: task.pending_event.unwrap_or(0),
             last_fetched_event: 0,
@@ -78,7 +82,7 @@ impl TaskEntry {
     /// Notes that `call` is being sent. The first read of a fetch determines which webhook events the fetch
     /// covers. A write covers no events, because the provider may replay an old response for its idempotency
     /// key.
-    pub(super) fn on_call(&mut self, call: &ProviderCall, now: LogTime) {
+    pub(super) fn on_call(&mut self, call: &ProviderCall, now: UnixMillis) {
         if call.idempotency_key().is_none() {
             self.progress.last_read_at = now;
         }
@@ -125,7 +129,7 @@ impl TaskEntry {
 
     /// Returns the authorization deadline if the intent still needs a final read after that deadline. The
     /// buyer may finish 3-D Secure between the last regular poll and the deadline.
-    pub(super) fn final_check_at(&self) -> Option<LogTime> {
+    pub(super) fn final_check_at(&self) -> Option<UnixMillis> {
         let is_authorizing =
             matches!(self.task.step, PaymentTaskStep::Confirm { .. } | PaymentTaskStep::Poll { .. });
         let is_unchecked = self.progress.last_read_at < self.task.deadline;

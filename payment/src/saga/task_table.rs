@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use engine::types::saga::{PaymentTask, PaymentTaskStep};
-use engine::{LogTime, OrderId, RefundId, ReservationId, ShardId};
+use engine::{OrderId, RefundId, ReservationId, ShardId, UnixMillis};
 
 use super::phase::PaymentPhase;
 use super::task_entry::TaskEntry;
@@ -53,7 +53,7 @@ impl JobId {
 #[derive(Debug, Default)]
 pub(super) struct TaskTable {
     by_job: BTreeMap<JobId, TaskEntry>,
-    by_age: BTreeSet<(PaymentPhase, LogTime, JobId)>,
+    by_age: BTreeSet<(PaymentPhase, UnixMillis, JobId)>,
     recheck_count: usize,
 }
 
@@ -92,13 +92,14 @@ impl TaskTable {
     }
 
     /// Returns the shard and start time (on that shard's clock) of the oldest task in `phase`.
-    pub(super) fn oldest_task(&self, phase: PaymentPhase) -> Option<(ShardId, LogTime)> {
-        let (first_phase, started_at, job) = self.by_age.range((phase, LogTime(0), JobId::MIN)..).next()?;
+    pub(super) fn oldest_task(&self, phase: PaymentPhase) -> Option<(ShardId, UnixMillis)> {
+        let (first_phase, started_at, job) =
+            self.by_age.range((phase, UnixMillis(0), JobId::MIN)..).next()?;
         (*first_phase == phase).then_some((job.shard, *started_at))
     }
 }
 
-fn age_key(job: JobId, entry: &TaskEntry) -> Option<(PaymentPhase, LogTime, JobId)> {
+fn age_key(job: JobId, entry: &TaskEntry) -> Option<(PaymentPhase, UnixMillis, JobId)> {
     let phase = PaymentPhase::for_task(&entry.task)?;
     // The replicated state does not record when a sync was requested.
     let started_at = if phase == PaymentPhase::Sync { entry.received_at } else { entry.task.step_started_at };

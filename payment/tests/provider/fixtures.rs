@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use engine::types::saga::{PaymentTask, PaymentTaskStep};
 use engine::types::text::AccountName;
-use engine::{BuyerId, LogTime, Money, ProductId, ReservationId, ShardId};
+use engine::{BuyerId, Money, ProductId, ReservationId, ShardId, UnixMillis};
 use payment::client::{HttpTransport, Transport};
 use payment::config::{Account, AccountRateLimits, Accounts, BaseUrl, Config, Secret, Timeouts};
 
@@ -36,8 +36,8 @@ pub(crate) fn task(step: PaymentTaskStep) -> PaymentTask {
         product: ProductId::new("iphone-17").expect("an id"),
         buyer: BuyerId::new("b-1").expect("an id"),
         price: Money { amount: 99_900, currency: "usd".parse().expect("a currency") },
-        step_started_at: LogTime(0),
-        deadline: LogTime(120_000),
+        step_started_at: UnixMillis(0),
+        deadline: UnixMillis(120_000),
         pending_event: None,
         intent_options: None,
         step,

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use engine::{BuyerId, Event, EventPayload, LogTime, ShardId};
+use engine::{BuyerId, Event, EventPayload, ShardId, UnixMillis};
 use tokio_postgres::types::Type;
 
 use super::connection::{Statement, to_bigint};
@@ -15,8 +15,8 @@ use super::tables::{Column, TableRow};
 /// The tables that have a buyer's id and metadata.
 pub(super) const BUYER_TABLES: [&str; 2] = ["reservations", "orders"];
 /// The latest time that is stored: the end of the year 9999. Later times are clamped to it, because
-/// PostgreSQL cannot represent the largest `LogTime` values.
-const TIME_MAX: LogTime = LogTime(253_402_300_799_999);
+/// PostgreSQL cannot represent the largest `UnixMillis` values.
+const TIME_MAX: UnixMillis = UnixMillis(253_402_300_799_999);
 
 /// Returns the statements that apply `events`, in order.
 pub(super) fn statements_for_events(cluster: &str, shard: ShardId, events: &[Event]) -> Vec<Statement> {
@@ -151,6 +151,6 @@ pub(super) fn erasure_statement(
     })
 }
 
-fn system_time(time: LogTime) -> SystemTime {
+fn system_time(time: UnixMillis) -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_millis(time.min(TIME_MAX).0)
 }

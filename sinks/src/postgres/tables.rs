@@ -4,7 +4,7 @@ use engine::view::{
     CaptureStatus, OrderStatus, OrderView, ProductView, RefundStatus, RefundView, ReservationStatus,
     ReservationView,
 };
-use engine::{ChargeKind, ChargeLine, LogTime, Metadata, PaymentMode, ProductStatus};
+use engine::{ChargeKind, ChargeLine, Metadata, PaymentMode, ProductStatus, UnixMillis};
 use serde_json::{Value, json};
 
 use self::Column::{Cast, Number, Text, Time};
@@ -15,7 +15,7 @@ pub(super) enum Column<V> {
     /// Sent as text, and cast to the type in the second field.
     Cast(&'static str, &'static str, fn(&V) -> Option<String>),
     Number(&'static str, fn(&V) -> Option<u64>),
-    Time(&'static str, fn(&V) -> Option<LogTime>),
+    Time(&'static str, fn(&V) -> Option<UnixMillis>),
 }
 
 /// A view that is stored as one row, whose primary key is the column `id`.
@@ -39,7 +39,9 @@ impl TableRow for ProductView {
         Number("max_per_buyer", |product| Some(product.terms.max_per_buyer.into())),
         Number("max_per_buyer_in_group", |product| product.terms.max_per_buyer_in_group.map(u64::from)),
         Number("hold_seconds", |product| Some(product.terms.hold_duration.0 / 1_000)),
-        Time("opens_at", |product| Some(product.terms.opens_at).filter(|&time| time != LogTime::default())),
+        Time("opens_at", |product| {
+            Some(product.terms.opens_at).filter(|&time| time != UnixMillis::default())
+        }),
         Time("closes_at", |product| product.terms.closes_at),
         Text("payment", |product| {
             Some(match product.terms.payment_mode {

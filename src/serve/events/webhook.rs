@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use engine::{Event, LogTime, ShardId};
+use engine::{Event, ShardId, UnixMillis};
 use gateway::EventType;
 use node::delivery::{ConsumerPosition, DeliveryError, EventBatch, EventDestination};
 use reqwest::Client;
@@ -48,7 +48,7 @@ impl EventDestination for WebhookDestination {
         missed: u64,
     ) -> Result<bool, DeliveryError> {
         let id = delivery_id(format!("gap_{shard}_{}", after.cursor), after, missed);
-        let now = LogTime(u64::try_from(telemetry::wall_clock::now().as_millis()).unwrap_or(u64::MAX));
+        let now = UnixMillis(u64::try_from(telemetry::wall_clock::now().as_millis()).unwrap_or(u64::MAX));
         let body = gateway::webhook_body(shard, &[], missed, now);
         self.config.endpoint.post(&self.client, &id, body, RESPONSE_TIMEOUT).await.map(|()| true)
     }

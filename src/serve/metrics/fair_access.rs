@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::ops::Add;
 use std::sync::atomic::Ordering;
 
-use engine::LogTime;
+use engine::UnixMillis;
 use engine::waiting_lists::{DrawPhase, DrawView, QueueView, WaitingListsView};
 use node::Node;
 use node::waiting_lists::BeaconFetchStats;
@@ -90,7 +90,7 @@ fn with_label(mut series: Vec<(Labels, u64)>, name: &'static str, value: &str) -
 struct ProductGroup<'a> {
     view: &'a WaitingListsView,
     /// The current time on the replicated clock of the group's shard.
-    now: LogTime,
+    now: UnixMillis,
 }
 
 impl ProductGroup<'_> {
@@ -160,7 +160,7 @@ mod tests {
             WaitingListsView { group, mode: SaleModeKind::Open, queue: None, draw: None, waitlisted_count }
         };
         let views: Vec<_> = (1..).take(DISTINCT_LABELS_MAX + 3).map(view).collect();
-        let groups = views.iter().map(|view| ProductGroup { view, now: LogTime(0) }).collect();
+        let groups = views.iter().map(|view| ProductGroup { view, now: UnixMillis(0) }).collect();
         let series = RankedGroups::new(groups, "other".to_owned())
             .series(|group| Some(group.view.waitlisted_count), u64::add);
         let row = |group: &str, value| (vec![("group", group.to_owned())], value);

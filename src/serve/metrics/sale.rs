@@ -149,7 +149,7 @@ fn split_labeled(mut products: Vec<Arc<ProductView>>) -> (Vec<Arc<ProductView>>,
 
 #[cfg(test)]
 mod tests {
-    use engine::LogTime;
+    use engine::UnixMillis;
 
     use super::*;
     use crate::serve::test_node::sale_terms;
@@ -165,7 +165,7 @@ mod tests {
             lane: Default::default(),
             status,
             stock,
-            created_at: LogTime(0),
+            created_at: UnixMillis(0),
         })
     }
 

@@ -99,8 +99,9 @@ pub(super) fn write_replication(writer: &mut MetricWriter<'_, '_>, node: &Node) 
         .map(|(shard, follower, lag)| ([("shard", shard.to_string()), ("node", follower.to_string())], lag));
     let help = "Log entries that a follower is not yet known to have, reported by the leader";
     writer.gauges("flashsale_raft_replication_lag_entries", help, lags)?;
-    let active_rules_version = series_by_shard(node, |stats| u64::from(stats.active_rules_version()));
-    writer.gauges("flashsale_rules", "Active rules (state machine) version", active_rules_version)?;
+    let active_state_machine_version =
+        series_by_shard(node, |stats| u64::from(stats.active_state_machine_version()));
+    writer.gauges("flashsale_rules", "Active rules (state machine) version", active_state_machine_version)?;
     let compared_indexes = series_by_shard(node, |stats| stats.compared_index());
     let help = "Log index of the last state hash comparison with other replicas";
     writer.gauges("flashsale_raft_compared_index", help, compared_indexes)?;

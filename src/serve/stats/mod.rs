@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use cached::CachedValue;
 use engine::view::AlarmCounts;
-use engine::{GroupId, LogTime, ProductFilter, ProductId, Query, ShardId, ShardResponse};
+use engine::{GroupId, ProductFilter, ProductId, Query, ShardId, ShardResponse, UnixMillis};
 use futures_util::future::BoxFuture;
 use gateway::AttemptCounters;
 use gateway::backend_api::{
@@ -103,9 +103,9 @@ async fn read_attempts(node: Arc<Node>) -> (Arc<ClusterAttemptCounts>, Duration)
 
 async fn read_all_products(node: Arc<Node>) -> ((SaleTotals, Arc<[GroupTotals]>), Duration) {
     node.update_waiting_lists_views().await;
-    let access_views: Vec<_> =
+    let waiting_list_views: Vec<_> =
         (0..node.config().shard_count).map(|shard| node.waiting_lists_views(ShardId(shard))).collect();
-    let scan = spawn_blocking(move || scan::sum_all_products(node.product_cache(), &access_views));
+    let scan = spawn_blocking(move || scan::sum_all_products(node.product_cache(), &waiting_list_views));
     let (totals, groups) = scan.await.expect("a scan does not panic");
     let ttl = cache_ttl(&totals);
     ((totals, groups.into()), ttl)
@@ -113,7 +113,7 @@ async fn read_all_products(node: Arc<Node>) -> ((SaleTotals, Arc<[GroupTotals]>)
 
 async fn read_group(node: Arc<Node>, group: GroupId) -> (SaleTotals, Duration) {
     let (shard, name) = (ProductId::from(&group).shard(node.config().shard_count), group.clone());
-    let access_view = if node.serves_shard(shard) {
+    let waiting_list_view = if node.serves_shard(shard) {
         node.inspect(shard, move |engine| engine.group_waiting_lists(&name).ok()).await.flatten()
     } else if let Some(Ok(ShardResponse::WaitingLists(access))) =
         node.local_query(shard, Query::WaitingLists(name)).await
@@ -122,7 +122,8 @@ async fn read_group(node: Arc<Node>, group: GroupId) -> (SaleTotals, Duration) {
     } else {
         None
     };
-    let scan = spawn_blocking(move || scan::sum_group(node.product_cache(), group, access_view.as_ref()));
+    let scan =
+        spawn_blocking(move || scan::sum_group(node.product_cache(), group, waiting_list_view.as_ref()));
     let totals = scan.await.expect("a scan does not panic");
     let ttl = cache_ttl(&totals);
     (totals, ttl)
@@ -134,6 +135,6 @@ fn cache_ttl(totals: &SaleTotals) -> Duration {
         .max(CACHE_TTL_MIN)
 }
 
-fn now() -> LogTime {
-    LogTime(u64::try_from(telemetry::wall_clock::now().as_millis()).unwrap_or(u64::MAX))
+fn now() -> UnixMillis {
+    UnixMillis(u64::try_from(telemetry::wall_clock::now().as_millis()).unwrap_or(u64::MAX))
 }

@@ -29,10 +29,10 @@ const STATUS_ORDER: [ProductStatus; 7] = [
 pub(super) fn sum_group(
     cache: &ProductCache,
     group: GroupId,
-    access_view: Option<&WaitingListsView>,
+    waiting_list_view: Option<&WaitingListsView>,
 ) -> SaleTotals {
     let mut totals = sum_products(cache, Some(group), |_| {});
-    access_view.into_iter().for_each(|access| totals.add_waiting_lists(access));
+    waiting_list_view.into_iter().for_each(|access| totals.add_waiting_lists(access));
     totals
 }
 
@@ -40,11 +40,11 @@ pub(super) fn sum_group(
 /// groups' queues, waitlists and draws.
 pub(super) fn sum_all_products(
     cache: &ProductCache,
-    access_views: &[Arc<[WaitingListsView]>],
+    waiting_list_views: &[Arc<[WaitingListsView]>],
 ) -> (SaleTotals, Vec<GroupTotals>) {
     let mut groups = HashMap::new();
     let mut totals = sum_products(cache, None, |product| add_to_group(&mut groups, product));
-    for view in access_views.iter().flat_map(|views| views.iter()) {
+    for view in waiting_list_views.iter().flat_map(|views| views.iter()) {
         totals.add_waiting_lists(view);
         if let Some(group) = groups.get_mut(&view.group) {
             group.mode = view.mode;

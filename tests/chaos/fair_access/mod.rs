@@ -12,8 +12,8 @@ use std::time::{Duration, SystemTime};
 
 use cluster::invariants::check_cluster_state;
 use cluster::{
-    Api, ApiRequest, ApiResponse, Cluster, ClusterSettings, NODES, Product, TestBeacon, TestRng, env_number,
-    let_time_pass, short_or_full, wait_until_empty,
+    Api, ApiRequest, ApiResponse, Cluster, ClusterSettings, NODES, Product, TestBeacon, TestRng,
+    by_test_run_length, env_number, let_time_pass, wait_until_empty,
 };
 use reqwest::Method;
 use serde_json::Value;
@@ -38,7 +38,7 @@ async fn queues_waitlists_and_draws_survive_leader_kills() {
     let mut cluster =
         Cluster::start(ClusterSettings { beacon: Some(beacon.clone()), ..ClusterSettings::with_small_log() })
             .await;
-    for number in 0..env_number("FLASHSALE_SALES").unwrap_or(short_or_full(1, 5)) {
+    for number in 0..env_number("FLASHSALE_SALES").unwrap_or(by_test_run_length(1, 5)) {
         let kills = run_sale(&mut cluster, &beacon, number).await;
         eprintln!("sale {number}: {kills} kills");
     }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use cluster::invariants::{check_cluster_state, grant_order};
 use cluster::{
     AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODES, Product,
-    assert_no_violations, count_ambiguous, count_granted, is_full_size, short_or_full,
+    assert_no_violations, by_test_run_length, count_ambiguous, count_granted, is_full_test_run,
 };
 
 /// Units per product, in the tests that restock.
@@ -31,7 +31,7 @@ async fn acknowledged_writes_survive_killing_all_nodes() {
         NODES.into_iter().for_each(|node| cluster.start_node(node));
         probe.assert_recovers(healed_at).await;
         cluster.wait_until_ready().await;
-        if !is_full_size() && load.was_interrupted() {
+        if !is_full_test_run() && load.was_interrupted() {
             break;
         }
     }
@@ -43,7 +43,7 @@ async fn acknowledged_writes_survive_killing_all_nodes() {
 #[tokio::test]
 async fn sale_survives_repeated_leader_kills() {
     // The stock must last until the last kill.
-    let (kills, stock) = short_or_full((2, 1_100), (4, 2_000));
+    let (kills, stock) = by_test_run_length((2, 1_100), (4, 2_000));
     let mut cluster = Cluster::start(ClusterSettings::default()).await;
     let mut probe = AvailabilityProbe::start(&cluster).await;
     // No cancellations, so a sold-out product stays sold out.

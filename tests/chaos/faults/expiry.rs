@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use cluster::invariants::wait_until_caught_up;
 use cluster::{
-    AvailabilityProbe, Cluster, ClusterSettings, LinkState, NODES, Product, let_time_pass, short_or_full,
+    AvailabilityProbe, Cluster, ClusterSettings, LinkState, NODES, Product, by_test_run_length, let_time_pass,
 };
 
 use super::holds::{assert_expire_on_time, poll_until_expired, reserve_for_buyers};
@@ -19,7 +19,7 @@ const DOWNTIME: Duration = Duration::from_millis(2_500);
 #[tokio::test]
 async fn holds_expire_on_time_across_failover() {
     let mut cluster = Cluster::start_with_proxies(ClusterSettings::default()).await;
-    let hold_duration = Duration::from_secs(short_or_full(2, 4));
+    let hold_duration = Duration::from_secs(by_test_run_length(2, 4));
     let mut probe = AvailabilityProbe::start(&cluster).await;
     cluster.api.put_product(&Product::new("shoe", HOLDS).with_hold_seconds(hold_duration.as_secs())).await;
     let holds = reserve_for_buyers(&cluster.api, NODES[0], "shoe", hold_duration, 0..HOLDS).await;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use cluster::invariants::{check_all_invariants, check_cluster_state};
 use cluster::{
     AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LinkState, LoadProfile, Product,
-    ReplicaState, short_or_full, wait_until,
+    ReplicaState, by_test_run_length, wait_until,
 };
 
 const STOCK: u64 = 5_000;
@@ -77,7 +77,7 @@ async fn follower_killed_during_snapshot_transfer_recovers() {
     // Each chunk waits for the previous one to be acknowledged, so the delay leaves time to kill the follower
     // mid-transfer.
     cluster.set_link(leader, follower, LinkState::Delayed(Duration::from_millis(80)));
-    for _ in 0..short_or_full(2, 3) {
+    for _ in 0..by_test_run_length(2, 3) {
         cluster.start_node(follower);
         wait_until("the partial snapshot is removed", WAIT_TIMEOUT, || ready(!has_partial_snapshot())).await;
         wait_until("a snapshot transfer has started", WAIT_TIMEOUT, || ready(has_partial_snapshot())).await;

@@ -5,8 +5,8 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use cluster::{
-    ApiRequest, AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, short_or_full,
-    wait_until,
+    ApiRequest, AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product,
+    by_test_run_length, wait_until,
 };
 use rustix::process::Signal;
 
@@ -66,7 +66,7 @@ async fn graceful_leader_shutdown_loses_no_response() {
     let mut cluster = Cluster::start(ClusterSettings::default()).await;
     let mut probe = AvailabilityProbe::start(&cluster).await;
     let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", 400), LoadProfile::default()).await;
-    for _ in 0..short_or_full(1, 3) {
+    for _ in 0..by_test_run_length(1, 3) {
         load.wait_for_grants(60).await;
         let leader = cluster.leader_of(&load.current_product()).await;
         let signalled_at = Instant::now();

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use cluster::invariants::grant_order;
 use cluster::{
     AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, assert_no_violations,
-    count_ambiguous, is_full_size, shard_of, wait_until,
+    count_ambiguous, is_full_test_run, shard_of, wait_until,
 };
 
 const STOCK: u64 = 2_000;
@@ -29,7 +29,7 @@ async fn paused_leader_sells_nothing_twice() {
     for _ in 0..2 {
         load.wait_for_grants(50).await;
         pause_leader(&mut cluster, &mut probe).await;
-        if !is_full_size() && load.was_interrupted() {
+        if !is_full_test_run() && load.was_interrupted() {
             break;
         }
     }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 use cluster::invariants::wait_until_caught_up;
 use cluster::{
     AvailabilityProbe, BackgroundTask, Cluster, ClusterSettings, NODES, NodeClock, Product,
-    assert_no_violations, let_time_pass, short_or_full, wait_until,
+    assert_no_violations, by_test_run_length, let_time_pass, wait_until,
 };
 
 use super::holds::{GrantedHold, assert_expire_on_time, poll_until_expired, reserve_for_buyers};
@@ -79,7 +79,7 @@ async fn skewed_clock_does_not_affect_hold_expiry() {
 
 /// Returns the duration of the holds that expire during the test.
 fn short_hold_duration() -> Duration {
-    Duration::from_secs(short_or_full(2, 3))
+    Duration::from_secs(by_test_run_length(2, 3))
 }
 
 /// Creates holds on `products` under `skew`, kills a leader just before they expire, and checks the expiry

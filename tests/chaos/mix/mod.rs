@@ -14,7 +14,7 @@ use card_payments::CardPayments;
 use cluster::invariants::{check_cluster_state, check_idempotent_replays};
 use cluster::{
     AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, TestRng,
-    count_ambiguous, count_granted, env_number, is_full_size, let_time_pass,
+    count_ambiguous, count_granted, env_number, is_full_test_run, let_time_pass,
 };
 use fault::{FAULTS, Fault, Nemesis};
 
@@ -31,7 +31,7 @@ const FAULT_DELAY_MS_MAX: u64 = 500;
 #[tokio::test]
 async fn invariants_hold_under_random_faults() {
     let minutes = env_number::<f64>("FLASHSALE_MINUTES");
-    let is_short = minutes.is_none() && !is_full_size();
+    let is_short = minutes.is_none() && !is_full_test_run();
     let mut mix = RandomFaultRun::start().await;
     let deadline = Instant::now() + Duration::from_secs_f64(60.0 * minutes.unwrap_or(DEFAULT_RUN_MINUTES));
     while Instant::now() < deadline || mix.fault_counts.is_empty() {

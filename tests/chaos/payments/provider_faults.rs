@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use cluster::{ProviderSimulator, TestRng, is_full_size};
+use cluster::{ProviderSimulator, TestRng, is_full_test_run};
 
 /// Provider calls that change state. The number of read calls varies between runs, so `READ_STEPS` get only
 /// random faults.
@@ -108,7 +108,7 @@ impl ProviderFaults {
         let stalls: &[(&str, u64)] = if is_long_run { &LONG_RUN_STALLS } else { &[SHORT_RUN_STALL] };
         // A short run stalls its first calls, because a stall that began late would delay the end of the
         // test.
-        let probability = if is_long_run || is_full_size() { 0.02 } else { 1.0 };
+        let probability = if is_long_run || is_full_test_run() { 0.02 } else { 1.0 };
         for &(step, ms) in stalls {
             for kind in ["stall_before", "stall_after"] {
                 let options = format!("times = 2\nprobability = {probability:.2}\nmilliseconds = {ms}");

@@ -8,13 +8,13 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 /// Returns whether `FLASHSALE_FULL=1` is set, which runs repeated and timed tests at full length.
-pub fn is_full_size() -> bool {
+pub fn is_full_test_run() -> bool {
     std::env::var_os("FLASHSALE_FULL").is_some_and(|value| value == "1")
 }
 
-/// Returns `full` if [`is_full_size`], otherwise `short`.
-pub fn short_or_full<T>(short: T, full: T) -> T {
-    if is_full_size() { full } else { short }
+/// Returns `full` if [`is_full_test_run`], otherwise `short`.
+pub fn by_test_run_length<T>(short: T, full: T) -> T {
+    if is_full_test_run() { full } else { short }
 }
 
 /// Parses a numeric environment variable, if it is set.

@@ -42,7 +42,7 @@ pub use beacon::TestBeacon;
 pub use checkout::{CardPaymentFixture, CheckoutClient, Customer, PRODUCT, TestCard};
 pub use cli::{CliOutput, RunningCommand};
 pub use client::{ApiRequest, ApiResponse, ClusterClient, RequestFailure, RetryResult, http_client_builder};
-pub use environment::{env_number, flashsale_binary, is_full_size, short_or_full};
+pub use environment::{by_test_run_length, env_number, flashsale_binary, is_full_test_run};
 pub use faults::NodeClock;
 pub use intent::LedgerIntent;
 pub use kill_cycle::{KillCycle, KillTarget};

@@ -7,7 +7,7 @@ use cluster::{
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{Build, await_current_rules, restart_with_build, select_build};
+use super::{Build, restart_with_build, select_build, wait_for_state_machine_upgrade};
 use crate::cli;
 use crate::recorded_call::{RecordedCall, json_str, record_get, send_as_admin};
 use crate::sale::await_field;
@@ -61,7 +61,7 @@ async fn payments_continue_and_new_commands_wait_for_the_last_node() {
     assert_eq!(read_state().await, before);
 
     restart_with_build(&mut cluster, 3, Build::Current).await;
-    await_current_rules(&cluster).await;
+    wait_for_state_machine_upgrade(&cluster).await;
     let challenge = json_str(&challenged["payment"]["next_action"]["redirect_to_url"]["url"]);
     provider_api.post("", challenge, "outcome=succeed").await;
     await_captured_order(api, &passing_reservation).await;
@@ -78,7 +78,7 @@ async fn payments_continue_and_new_commands_wait_for_the_last_node() {
     cli::run(&cluster, "reconcile --config cluster.toml").await;
 }
 
-/// Returns one request for each checkout feature that needs the current rules (state machine) version.
+/// Returns one request for each checkout feature that needs the current state machine version.
 fn requests_with_new_values(held: &str, challenged: &str, order: &str) -> [ApiRequest; 7] {
     let put_product = |field: &str, value: Value| {
         let mut product = Product::new(field, 1).to_json();

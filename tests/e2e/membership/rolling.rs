@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use cluster::{
     Api, AvailabilityProbe, BackgroundTask, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODES, Product,
-    ReserveAttempt, RetryResult, StopSignal, short_or_full,
+    ReserveAttempt, RetryResult, StopSignal, by_test_run_length,
 };
 
 const STOCK: u64 = 400;
@@ -43,7 +43,7 @@ async fn retries_succeed_quickly_during_rolling_restart() {
         cluster.api.put_product(&product).await;
         clients.push(BackgroundTask::spawn(|stop| run_client(cluster.api.clone(), product.id, number, stop)));
     }
-    for node in NODES.into_iter().cycle().take(short_or_full(1, 2) * NODES.len()) {
+    for node in NODES.into_iter().cycle().take(by_test_run_length(1, 2) * NODES.len()) {
         load.wait_for_grants(20).await;
         let stopped_at = Instant::now();
         let (status, _) = tokio::join!(cluster.stop(node), probe.assert_recovers(stopped_at));

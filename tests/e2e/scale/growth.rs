@@ -208,10 +208,11 @@ async fn unsafe_changes_are_refused() {
             .await;
     // A new cluster reports ready before it activates the newest state machine version (rules), and refuses
     // every membership change until then.
-    let active_rules_version = async || cluster.api.metric_sum(1, "flashsale_rules", "shard=\"0\"").await;
-    let newest_rules = Some(u64::from(engine::MAX_RULES_VERSION));
+    let active_state_machine_version =
+        async || cluster.api.metric_sum(1, "flashsale_rules", "shard=\"0\"").await;
+    let newest_state_machine = Some(u64::from(engine::MAX_STATE_MACHINE_VERSION));
     wait_until("shard 0 runs the newest rules", TIMEOUT, async || {
-        active_rules_version().await == newest_rules
+        active_state_machine_version().await == newest_state_machine
     })
     .await;
     let voters = cluster.voters_by_shard().await;

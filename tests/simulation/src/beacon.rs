@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use draw::{LocalBeacon, Signature};
-use engine::LogTime;
+use engine::UnixMillis;
 use engine::waiting_lists::BeaconRound;
 use futures_util::future::BoxFuture;
 use node::waiting_lists::{Beacon, BeaconRelay};
@@ -53,10 +53,10 @@ impl SimBeacon {
         Beacon { chain: self.signer.chain(), relays: vec![self.clone()] }
     }
 
-    pub(crate) fn round_at_or_after(&self, time: LogTime) -> BeaconRound {
+    pub(crate) fn round_at_or_after(&self, time: UnixMillis) -> BeaconRound {
         let chain = self.signer.chain();
         let round = chain.round_at_or_after(time.0);
-        BeaconRound { chain_hash: chain.hash, round, due_at: LogTime(chain.due_at_ms(round)) }
+        BeaconRound { chain_hash: chain.hash, round, due_at: UnixMillis(chain.due_at_ms(round)) }
     }
 
     /// Advances time to `wall_ms`.

@@ -5,15 +5,16 @@ use std::fmt::Debug;
 use std::str::FromStr;
 
 use engine::archive::{ArchiveFile, ArchiveFileId, ArchiveOrders, ArchivedOrder};
-use engine::command::{ActivateRules, Confirm, InitShard, PutProduct, Reserve};
+use engine::command::{Confirm, InitShard, PutProduct, Reserve, UpgradeStateMachine};
 use engine::{
-    Batch, Command, ErasedBuyers, Event, Extension, LogDuration, LogTime, MAX_RULES_VERSION, Metadata, Money,
-    OrderId, Outcome, PaymentMode, Proposal, ReservationId, SaleTerms, Shard, ShardId, StateSnapshot,
+    Batch, Command, DurationMillis, ErasedBuyers, Event, Extension, MAX_STATE_MACHINE_VERSION, Metadata,
+    Money, OrderId, Outcome, PaymentMode, Proposal, ReservationId, SaleTerms, Shard, ShardId, StateSnapshot,
+    UnixMillis,
 };
 use sinks::postgres::{BATCH_EVENTS_MAX, Error, EventPosition, ReplicaReader, Sink, WriterIdentity};
 
 /// 2030-01-01T00:00:00.123Z.
-const START_TIME: LogTime = LogTime(1_893_456_000_123);
+const START_TIME: UnixMillis = UnixMillis(1_893_456_000_123);
 
 pub(crate) struct TestShard {
     pub(crate) writer: WriterIdentity,
@@ -21,7 +22,7 @@ pub(crate) struct TestShard {
     pub(crate) events: Vec<Event>,
     pub(crate) archive: BTreeMap<u64, Vec<ArchivedOrder>>,
     shard: Shard,
-    now: LogTime,
+    now: UnixMillis,
     reservation_count: u64,
 }
 
@@ -51,7 +52,8 @@ impl TestShard {
             reservation_count: 0,
         };
         test_shard.apply(Command::InitShard(InitShard { secret: [7; 16] }));
-        test_shard.apply(Command::ActivateRules(ActivateRules { version: MAX_RULES_VERSION }));
+        test_shard
+            .apply(Command::UpgradeStateMachine(UpgradeStateMachine { version: MAX_STATE_MACHINE_VERSION }));
         test_shard
     }
 
@@ -62,7 +64,8 @@ impl TestShard {
 
     fn apply_batch(&mut self, proposals: Vec<Proposal>) -> Vec<Outcome> {
         let (mut outcomes, mut events) = (Vec::new(), Vec::new());
-        let batch = Batch { now: self.now, rules_version: self.shard.rules_version(), proposals };
+        let batch =
+            Batch { now: self.now, state_machine_version: self.shard.state_machine_version(), proposals };
         self.shard.apply(&batch, &mut outcomes, &mut events);
         self.events.append(&mut events);
         outcomes
@@ -72,7 +75,7 @@ impl TestShard {
     /// shard.
     pub(crate) fn advance_eight_days(&mut self) {
         for _ in 0..8 {
-            self.now = self.now.after(LogDuration::from_secs(86_400));
+            self.now = self.now.after(DurationMillis::from_secs(86_400));
             self.apply_batch(Vec::new());
         }
     }
@@ -84,8 +87,8 @@ impl TestShard {
             stock: 1_000_000,
             max_per_buyer: 10,
             max_per_buyer_in_group: None,
-            hold_duration: LogDuration::from_secs(600),
-            opens_at: LogTime::default(),
+            hold_duration: DurationMillis::from_secs(600),
+            opens_at: UnixMillis::default(),
             closes_at: None,
             payment_mode: PaymentMode::External,
             lane_count: 1,

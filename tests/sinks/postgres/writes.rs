@@ -5,8 +5,8 @@ use engine::command::{AdjustStock, Refund, ReturnUnits};
 use engine::view::{Dispute, DisputeView};
 use engine::waiting_lists::{JoinRequest, QueueSettings, SaleMode, WaitingListCommand};
 use engine::{
-    AdjustmentId, ChargeKind, ChargeLine, Command, EditReservation, Event, EventPayload, Extension,
-    LogDuration, LogTime, Metadata, RefundId, ReturnId,
+    AdjustmentId, ChargeKind, ChargeLine, Command, DurationMillis, EditReservation, Event, EventPayload,
+    Extension, Metadata, RefundId, ReturnId, UnixMillis,
 };
 use sinks::postgres::Error;
 
@@ -67,13 +67,13 @@ async fn events_of_every_type_update_their_rows() {
         status: parse("needs_response"),
         reason: parse("fraudulent"),
         amount: 700,
-        evidence_due_by: Some(LogTime::NEVER),
-        created_at: LogTime(0),
+        evidence_due_by: Some(UnixMillis::NEVER),
+        created_at: UnixMillis(0),
     };
     let mut order = returned.order.clone();
     order.dispute = Extension(Some(Box::new(dispute.clone())));
     let payload = EventPayload::Dispute(Box::new(DisputeView { dispute, order }));
-    shard.events.push(Event { sequence: shard.position.sequence + 1, occurred_at: LogTime(0), payload });
+    shard.events.push(Event { sequence: shard.position.sequence + 1, occurred_at: UnixMillis(0), payload });
     shard.deliver(&sink).await.expect("the dispute is written");
     let disputes =
         "SELECT dispute_status, dispute_amount, dispute_evidence_due_by > '9999-01-01' FROM flashsale.orders";
@@ -89,7 +89,7 @@ async fn cursor_advances_past_event_that_writes_no_row() {
     let mode = SaleMode::Queue(QueueSettings {
         max_active: 1,
         admit_per_minute: None,
-        admission_duration: LogDuration::from_secs(60),
+        admission_duration: DurationMillis::from_secs(60),
         opens_at: None,
         max_waiting: 1,
         paused: false,

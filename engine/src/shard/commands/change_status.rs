@@ -23,7 +23,7 @@ pub(super) fn run(
             ctx.shard.check_no_draw_in_progress(slot)?;
             ctx.shard.products.clear_sale_timers(slot);
             ctx.shard.products.mark_edited_mut(slot).archived = true;
-            if ctx.is_rules_v2_active() {
+            if ctx.is_state_machine_v2() {
                 ctx.shard.products.record_archive_time(slot, ctx.shard.now);
             }
             ctx.emit_product_event(slot);

@@ -16,7 +16,7 @@ pub(super) fn subscribe(ctx: &mut ApplyContext<'_>, consumer: &ConsumerName) -> 
     ctx.check_idempotency_key_unused()?;
     if is_new {
         let sequence = ctx.shard.event_sequence;
-        if ctx.is_rules_v2_active() && !ctx.shard.outbox.has_consumers() {
+        if ctx.is_state_machine_v2() && !ctx.shard.outbox.has_consumers() {
             ctx.shard
                 .outbox
                 .change_journal(&mut ctx.shard.digest, |journal| journal.start_sequence = sequence);

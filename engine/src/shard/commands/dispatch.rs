@@ -1,10 +1,10 @@
 //! Routes each command to its handler.
 
 use super::{
-    abandon_checkout, abandon_payment, activate_rules, adjust_stock, archive, cancel, change_group,
-    change_status, checkout, confirm, consumers, edit_reservation, erase_buyer, init_shard, lane_transfer,
-    lanes, pay, provider_event, purchase, put_product, refund, report_task, reserve, return_units,
-    set_cas_value, sync_order,
+    abandon_checkout, abandon_payment, adjust_stock, archive, cancel, change_group, change_status, checkout,
+    confirm, consumers, edit_reservation, erase_buyer, init_shard, lane_transfer, lanes, pay, provider_event,
+    purchase, put_product, refund, report_task, reserve, return_units, set_cas_value, sync_order,
+    upgrade_state_machine,
 };
 use crate::shard::context::{ApplyContext, HandlerResult};
 use crate::shard::waiting_lists;
@@ -15,7 +15,7 @@ use crate::types::command::{Command, StatusChange};
 pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> HandlerResult {
     match command {
         Command::InitShard(command) => init_shard::run(ctx, command),
-        Command::ActivateRules(command) => activate_rules::run(ctx, command),
+        Command::UpgradeStateMachine(command) => upgrade_state_machine::run(ctx, command),
         Command::PutProduct(command) => put_product::run(ctx, command),
         Command::PauseProduct(product) => change_status::run(ctx, product, StatusChange::Pause, None),
         Command::ResumeProduct(product) => change_status::run(ctx, product, StatusChange::Resume, None),
@@ -57,6 +57,6 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
         Command::RewriteArchiveFile(file) => archive::rewrite_file(ctx, *file),
         Command::EraseBuyer(buyer) => erase_buyer::run(ctx, buyer),
         Command::WaitingList(command) => waiting_lists::run(ctx, command),
-        Command::SetNodeRegister(cas_value) => set_cas_value::run(ctx, cas_value),
+        Command::SetCasRegister(cas_value) => set_cas_value::run(ctx, cas_value),
     }
 }

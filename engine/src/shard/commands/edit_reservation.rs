@@ -11,7 +11,9 @@ use crate::state::stock::StockCounter;
 use crate::state::{InvariantViolation, StorageSlot};
 use crate::types::limits::{BUYER_EDITS_MAX, CHARGES_MAX, QUANTITY_MAX};
 use crate::types::view::ReservationStatus;
-use crate::types::{ChargeLine, ConflictState, EditReservation, InvalidField, LogTime, PaymentMode, Refusal};
+use crate::types::{
+    ChargeLine, ConflictState, EditReservation, InvalidField, PaymentMode, Refusal, UnixMillis,
+};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> HandlerResult {
     let lookup_result = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref());
@@ -122,7 +124,7 @@ fn total_amount(
 }
 
 /// Returns the duration of a hold that ends at `expires_at`.
-fn hold_duration_ms(shard: &Shard, hold: &Reservation, expires_at: LogTime) -> Result<u32, Refusal> {
+fn hold_duration_ms(shard: &Shard, hold: &Reservation, expires_at: UnixMillis) -> Result<u32, Refusal> {
     let latest =
         hold.created_at.after(shard.products.at(hold.product).terms.payment_mode.hold_duration_max());
     let duration = u32::try_from(expires_at.since(hold.created_at).0).ok();
@@ -159,7 +161,7 @@ fn move_units_for_quantity(
 fn store_edited_hold(shard: &mut Shard, slot: StorageSlot, edited: Reservation) {
     let hold = shard.reservations.at(slot);
     let (old_amount, old_deadline) = (hold.amount, hold.expires_at());
-    // A payment attempt started under rules (state machine) version 1 does not store its amount. Store the
+    // A payment attempt started under state machine version 1 does not store its amount. Store the
     // old amount, because the attempt may still be cancelling.
     shard.change_saga(slot, |saga| {
         for payment in &mut saga.attempts {

@@ -11,7 +11,7 @@ use crate::state::product::Product;
 use crate::state::usage::ProductUsage;
 use crate::state::{NO_SLOT, StorageSlot, hashing};
 use crate::types::view::{CaptureStatus, RefundStatus};
-use crate::types::{BuyerId, ConflictState, EventPayload, InvalidField, LogTime, Refusal};
+use crate::types::{BuyerId, ConflictState, EventPayload, InvalidField, Refusal, UnixMillis};
 
 /// Erases the buyer. Costs a lookup in each queue, waitlist and draw (lottery), and a scan of the results
 /// stored for idempotency keys. If the shard knows the buyer, it also scans the reservations and the
@@ -96,7 +96,7 @@ fn has_open_payment(shard: &Shard, buyer: StorageSlot) -> bool {
     let open_reservations = shard.pending_tasks.open_reservations(None).filter(|&id| belongs_to_buyer(id));
     let mut sagas = open_reservations.filter_map(|id| shard.sagas.find(id));
     shard.orders.of_buyer(buyer).any(is_pending)
-        || sagas.any(|saga| saga.open_until().any(|until| until == LogTime::NEVER))
+        || sagas.any(|saga| saga.open_until().any(|until| until == UnixMillis::NEVER))
 }
 
 fn counts_against_limit(shard: &Shard, usage: &ProductUsage) -> bool {

@@ -2,7 +2,6 @@
 
 mod abandon_checkout;
 mod abandon_payment;
-mod activate_rules;
 mod adjust_stock;
 mod archive;
 pub(super) mod attempt;
@@ -30,5 +29,6 @@ pub(super) mod reserve;
 mod return_units;
 mod set_cas_value;
 mod sync_order;
+mod upgrade_state_machine;
 
 pub(super) use dispatch::run;

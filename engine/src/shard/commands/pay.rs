@@ -43,7 +43,7 @@ pub(super) fn start_attempt(
 ) -> (CommandSuccess, IdempotencyTarget) {
     let hold = ctx.shard.reservations.at(slot);
     let reservation = hold.id;
-    let terms = ctx.is_rules_v2_active().then(|| {
+    let terms = ctx.is_state_machine_v2().then(|| {
         let intent_options = IntentOptions {
             payment: params.options.0.clone(),
             reference: hold.annotations.reference().cloned(),

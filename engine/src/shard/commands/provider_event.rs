@@ -60,7 +60,7 @@ fn record_for_refund(ctx: &mut ApplyContext<'_>, slot: StorageSlot, event_hash: 
     // An earlier leader's delayed request can create a refund at the provider after this shard has reduced
     // that refund or recorded it as failed. Only a sync (a read of all the payment's refunds) reveals that. A
     // reduction or failure has already requested a sync, which sets `changes_at_provider`, so orders without `changes_at_provider`
-    // can be skipped. Rules (state machine) version 1 requested no sync, so refused refunds are checked too.
+    // can be skipped. State machine version 1 requested no sync, so refused refunds are checked too.
     let refund = ctx.shard.refunds.at(slot);
     if is_new && (ctx.shard.orders.at(refund.order).changes_at_provider().is_some() || refund.is_refused()) {
         ctx.request_payment_sync(refund.order);

@@ -70,7 +70,7 @@ fn start_provider_refund(
     ctx.shard.change_provider_payment(order, |charge| {
         charge.pending_refund_amount = charge.pending_refund_amount.saturating_add(amount)
     });
-    let is_remainder = command.amount.is_none() && ctx.is_rules_v2_active();
+    let is_remainder = command.amount.is_none() && ctx.is_state_machine_v2();
     let origin = if is_remainder { RefundOrigin::Remainder(amount) } else { RefundOrigin::FixedAmount };
     let provider = Some(Box::new(ProviderRefund::new(origin)));
     let (id, created_at, restock) = (command.id, ctx.now(), command.restock);

@@ -11,7 +11,7 @@ use crate::state::{NO_SLOT, StorageSlot};
 use crate::types::command::{ReservationAttempt, Reserve};
 use crate::types::idempotency::keyed_hash;
 use crate::types::view::ReservationStatus;
-use crate::types::{BuyerId, CommandSuccess, LogDuration, OrderId, PaymentMode, Refusal, ReservationId};
+use crate::types::{BuyerId, CommandSuccess, DurationMillis, OrderId, PaymentMode, Refusal, ReservationId};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Reserve) -> HandlerResult {
     let (product, buyer) = check_request(ctx, &ReservationAttempt::from(command))?;
@@ -57,7 +57,7 @@ pub(in crate::shard) fn reserve_on_behalf(
     product: StorageSlot,
     buyer: &BuyerId,
     quantity: u32,
-    duration: LogDuration,
+    duration: DurationMillis,
 ) -> Result<StorageSlot, Refusal> {
     let shard = &*ctx.shard;
     let secret = shard.secret.ok_or(Refusal::NotReady)?;

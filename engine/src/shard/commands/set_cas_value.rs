@@ -2,14 +2,14 @@
 //! for the node, and that the engine does not interpret.
 
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
-use crate::types::command::NodeRegister;
+use crate::types::command::CasRegister;
 use crate::types::limits::NODE_REGISTER_BYTES_MAX;
 use crate::types::{InvalidField, Refusal};
 
-pub(super) fn run(ctx: &mut ApplyContext<'_>, cas_value: &NodeRegister) -> HandlerResult {
+pub(super) fn run(ctx: &mut ApplyContext<'_>, cas_value: &CasRegister) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     if cas_value.value.len() > NODE_REGISTER_BYTES_MAX {
-        return Err(Refusal::Invalid(InvalidField::NodeRegister));
+        return Err(Refusal::Invalid(InvalidField::CasRegister));
     }
     ctx.check_idempotency_key_unused()?;
     let current = ctx.shard.cas_value.version;

@@ -7,7 +7,7 @@ use crate::state::order::Order;
 use crate::types::command::PaymentChanged;
 use crate::types::limits::PROVIDER_CURSORS_MAX;
 use crate::types::view::CaptureStatus;
-use crate::types::{AccountName, CommandSuccess, ConflictState, InvalidField, LogTime, OrderId, Refusal};
+use crate::types::{AccountName, CommandSuccess, ConflictState, InvalidField, OrderId, Refusal, UnixMillis};
 
 /// Handles an operator's request.
 pub(super) fn run(ctx: &mut ApplyContext<'_>, order: OrderId) -> HandlerResult {
@@ -40,7 +40,7 @@ pub(super) fn on_provider_event(ctx: &mut ApplyContext<'_>, command: &PaymentCha
 pub(super) fn advance_cursor(
     ctx: &mut ApplyContext<'_>,
     account: &AccountName,
-    cursor: LogTime,
+    cursor: UnixMillis,
 ) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     let current = ctx.shard.provider_cursor(account);

@@ -9,14 +9,14 @@ use crate::state::StorageSlot;
 use crate::state::order::ProviderPayment;
 use crate::state::saga::PaymentStage;
 use crate::types::view::{CaptureStatus, PaymentError};
-use crate::types::{LogTime, OrderId};
+use crate::types::{OrderId, UnixMillis};
 
 impl ApplyContext<'_> {
     pub(super) fn on_authorized(
         &mut self,
         slot: StorageSlot,
         attempt: u8,
-        capture_before: Option<LogTime>,
+        capture_before: Option<UnixMillis>,
     ) -> TransitionResult {
         let payment = self.payment_attempt(slot, attempt)?;
         let has_intent = payment.intent.is_some();

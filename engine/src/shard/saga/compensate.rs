@@ -5,7 +5,7 @@ use super::{InvalidTransition, TransitionResult};
 use crate::shard::context::ApplyContext;
 use crate::state::StorageSlot;
 use crate::state::saga::PaymentStage;
-use crate::types::{LogDuration, ProviderRefundId};
+use crate::types::{DurationMillis, ProviderRefundId};
 
 impl ApplyContext<'_> {
     pub(super) fn on_compensation_created(
@@ -59,7 +59,7 @@ impl ApplyContext<'_> {
         let now = self.now();
         self.change_payment_attempt(slot, attempt, |payment| {
             (payment.compensating_refund_id, payment.step_started_at) =
-                (None, now.max(payment.step_started_at.after(LogDuration(1))));
+                (None, now.max(payment.step_started_at.after(DurationMillis(1))));
             payment.set_stage(PaymentStage::Compensating);
         });
         Ok(())

@@ -32,7 +32,7 @@
 //!    for a day, or until a late capture has been refunded.
 //! 3. Only if an intent was recorded. Otherwise nothing was ever confirmed, and the result is refused.
 //!
-//! Rules version 2 (the second version of the state machine) adds results that are variants of the table's
+//! State machine version 2 (the second version of the state machine) adds results that are variants of the table's
 //! columns. `StartedWithWindow` is `Started` with the length of the payment window. `RequestFailed` is a
 //! `Rejected` that the buyer did not cause. `PartiallyCaptured` is `Captured` with a smaller amount.
 //! `TimedOut` is the timeout at `pay_by`, reported after a last check of the intent; without that report, the

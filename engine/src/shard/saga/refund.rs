@@ -90,7 +90,7 @@ impl ApplyContext<'_> {
         }
         // The order was already refunded in full at the provider. The operator still wants it restocked,
         // which happens once the sync has recorded the full refund.
-        if self.is_rules_v2_active()
+        if self.is_state_machine_v2()
             && self.shard.refunds.at(slot).wants_restock
             && **code == *ALREADY_REFUNDED_CODE
         {

@@ -33,9 +33,9 @@ struct RefundUpdate<'a> {
 }
 
 impl ApplyContext<'_> {
-    /// Requests a read of the order's payment. Does nothing under rules (state machine) version 1.
+    /// Requests a read of the order's payment. Does nothing under state machine version 1.
     pub(in crate::shard) fn request_payment_sync(&mut self, order: StorageSlot) {
-        if self.is_rules_v2_active() {
+        if self.is_state_machine_v2() {
             self.shard.change_provider_payment(order, |charge| {
                 charge.changes_at_provider_mut().sync_requests.increment()
             });

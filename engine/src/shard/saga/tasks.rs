@@ -11,7 +11,7 @@ use crate::state::reservation::Reservation;
 use crate::state::saga::{PaymentAttempt, PaymentStage};
 use crate::types::saga::{PaymentTask, PaymentTaskStep, SagaTasks};
 use crate::types::view::{AlarmCounts, CaptureStatus};
-use crate::types::{LogTime, Money, ReservationId};
+use crate::types::{Money, ReservationId, UnixMillis};
 
 impl Shard {
     /// Iterates over the tasks of the open sagas in reservation id order, starting after `after`. A new
@@ -82,19 +82,19 @@ impl Shard {
                 (PaymentTaskStep::Poll { intent: payment.intent.clone()? }, payment.pay_by(release_by))
             }
             PaymentStage::Authorized => {
-                let due = payment.capture_before.unwrap_or(LogTime::NEVER);
+                let due = payment.capture_before.unwrap_or(UnixMillis::NEVER);
                 (PaymentTaskStep::Capture { intent: payment.intent.clone()?, order: payment.order }, due)
             }
             PaymentStage::Cancelling | PaymentStage::Declined | PaymentStage::Unsettled => {
-                (PaymentTaskStep::Cancel { intent: payment.intent.clone()? }, LogTime::NEVER)
+                (PaymentTaskStep::Cancel { intent: payment.intent.clone()? }, UnixMillis::NEVER)
             }
             PaymentStage::Compensating => {
                 let (intent, provider_refund) =
                     (payment.intent.clone()?, payment.compensating_refund_id.clone());
-                (PaymentTaskStep::Compensate { intent, provider_refund }, LogTime::NEVER)
+                (PaymentTaskStep::Compensate { intent, provider_refund }, UnixMillis::NEVER)
             }
             PaymentStage::Closed if payment.needs_poll() => {
-                (PaymentTaskStep::Poll { intent: payment.intent.clone()? }, LogTime::NEVER)
+                (PaymentTaskStep::Poll { intent: payment.intent.clone()? }, UnixMillis::NEVER)
             }
             PaymentStage::Closed => {
                 let due = payment.open_until().filter(|until| self.now < *until)?;
@@ -136,7 +136,7 @@ impl Shard {
         let deadline = refund.open_until().filter(|until| self.now < *until)?;
         let (intent, amount, provider_refund) = (charge.intent.clone(), refund.amount, provider.id.clone());
         let step = match provider_refund {
-            Some(provider_refund) if deadline != LogTime::NEVER => {
+            Some(provider_refund) if deadline != UnixMillis::NEVER => {
                 PaymentTaskStep::Recheck { provider_refund, refund: Some(refund.id) }
             }
             provider_refund => {
@@ -169,7 +169,7 @@ impl Shard {
             buyer: self.buyers.id(order.buyer).clone(),
             price: order.price(),
             step_started_at: order.created_at,
-            deadline: LogTime::NEVER,
+            deadline: UnixMillis::NEVER,
             pending_event: None,
             intent_options: None,
             step,

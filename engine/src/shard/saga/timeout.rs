@@ -5,7 +5,7 @@ use super::{InvalidTransition, TransitionResult};
 use crate::shard::context::ApplyContext;
 use crate::state::saga::{PaymentAttempt, PaymentStage, Saga};
 use crate::state::{InvariantViolation, StorageSlot};
-use crate::types::LogTime;
+use crate::types::UnixMillis;
 use crate::types::view::{PaymentError, ReservationStatus};
 
 impl ApplyContext<'_> {
@@ -14,7 +14,7 @@ impl ApplyContext<'_> {
     /// reservation.
     pub(in crate::shard) fn on_payment_timer(
         &mut self,
-        due_at: LogTime,
+        due_at: UnixMillis,
         slot: StorageSlot,
         hold_check: Result<(), InvariantViolation>,
     ) -> bool {

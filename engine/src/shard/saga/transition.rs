@@ -7,7 +7,7 @@ use crate::state::StorageSlot;
 use crate::state::saga::{PaymentAttempt, PaymentStage, Saga};
 use crate::types::saga::{PaymentTaskReport, ProviderResult};
 use crate::types::view::{PaymentError, ReservationStatus};
-use crate::types::{IntentId, LogDuration};
+use crate::types::{DurationMillis, IntentId};
 
 impl ApplyContext<'_> {
     /// Applies a report to an existing attempt, and emits a reservation event if clients can see a change.
@@ -78,7 +78,7 @@ impl ApplyContext<'_> {
         &mut self,
         slot: StorageSlot,
         attempt: u8,
-        window: Option<LogDuration>,
+        window: Option<DurationMillis>,
     ) -> TransitionResult {
         if self.attempt_stage(slot, attempt)? != PaymentStage::Queued {
             return Err(InvalidTransition);

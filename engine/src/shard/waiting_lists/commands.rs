@@ -9,7 +9,7 @@ use crate::state::waiting_list::{EntryIds, PriorityTier, WaitingListEntry, Waiti
 use crate::types::waiting_lists::{
     EntryStatus, JoinRequest, WaitingListCommand, WaitingListConflict, WaitingListId, WaitingListName,
 };
-use crate::types::{BuyerId, CommandSuccess, InvalidField, LogTime, Refusal, ShardResponse};
+use crate::types::{BuyerId, CommandSuccess, InvalidField, Refusal, ShardResponse, UnixMillis};
 
 pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &WaitingListCommand) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
@@ -122,7 +122,7 @@ impl Shard {
             EntryPosition::EndOfTier(tier) => tier.sort_key(self.take_entry_number(list)),
             EntryPosition::AtSortKey(key) => key,
         };
-        let (status, deadline) = (EntryStatus::Waiting, LogTime::NEVER);
+        let (status, deadline) = (EntryStatus::Waiting, UnixMillis::NEVER);
         self.add_entry(WaitingListEntry {
             buyer: buyer.clone(),
             list,

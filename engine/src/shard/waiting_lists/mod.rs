@@ -30,10 +30,10 @@ use crate::types::limits::{
 use crate::types::waiting_lists::{
     EntryStatus, SaleModeKind, WaitingListConflict, WaitingListEvent, WaitingListId,
 };
-use crate::types::{BuyerId, ConflictState, EventPayload, GroupId, LogDuration, LogTime, Refusal};
+use crate::types::{BuyerId, ConflictState, DurationMillis, EventPayload, GroupId, Refusal, UnixMillis};
 
 /// The time of a step that is due regardless of the clock.
-const IMMEDIATELY: LogTime = LogTime(0);
+const IMMEDIATELY: UnixMillis = UnixMillis(0);
 
 /// The steps that one list takes before the next list gets a turn.
 const STEPS_PER_TURN: usize = 16;
@@ -167,13 +167,13 @@ impl Shard {
             }
         };
         let oldest =
-            index.other_entries.first().map(|&(time, ..)| time).filter(|&time| time != LogTime::NEVER);
+            index.other_entries.first().map(|&(time, ..)| time).filter(|&time| time != UnixMillis::NEVER);
         schedule.purge_at = schedule.purge_at.into_iter().chain(oldest).min();
         schedule
     }
 
     /// Returns when the product was archived or closed, if it was.
-    fn sale_ended_at(&self, product: StorageSlot) -> Option<LogTime> {
+    fn sale_ended_at(&self, product: StorageSlot) -> Option<UnixMillis> {
         let product = self.products.at(product);
         let archived_at = product.archived.then(|| product.archived_at.unwrap_or_default());
         archived_at.or(product.terms.closes_at.filter(|&closes_at| closes_at <= self.now))
@@ -295,7 +295,7 @@ impl Shard {
 impl ApplyContext<'_> {
     /// Renews the budget and takes the due steps. Call it at the start of each batch, with the time since the
     /// previous batch.
-    pub(super) fn begin_waiting_list_steps(&mut self, elapsed: LogDuration) {
+    pub(super) fn begin_waiting_list_steps(&mut self, elapsed: DurationMillis) {
         let steps_for_elapsed_time =
             usize::try_from(elapsed.0).unwrap_or(usize::MAX).saturating_mul(WAITING_LIST_STEPS_PER_MS);
         let budget = steps_for_elapsed_time.clamp(WAITING_LIST_STEPS_MIN, WAITING_LIST_STEPS_PER_BATCH);
@@ -321,7 +321,7 @@ impl ApplyContext<'_> {
     }
 
     /// Gives turns to the lists that `due_lists` returns, until none is due or the budget is used up.
-    fn take_due_steps(&mut self, due_lists: fn(&WaitingLists, LogTime) -> Vec<WaitingListId>) {
+    fn take_due_steps(&mut self, due_lists: fn(&WaitingLists, UnixMillis) -> Vec<WaitingListId>) {
         self.shard.update_waiting_list_schedules();
         loop {
             let budget_before = self.shard.waiting_lists.step_budget;

@@ -15,7 +15,7 @@ use crate::types::waiting_lists::{
     DrawPhase, DrawProgress, DrawSettings, QueuePatch, QueueSettings, SaleMode, WaitingListConflict,
     WaitingListField, WaitingListId,
 };
-use crate::types::{GroupId, InvalidField, LogTime, Refusal};
+use crate::types::{GroupId, InvalidField, Refusal, UnixMillis};
 
 pub(super) fn set_mode(
     shard: &mut Shard,
@@ -47,7 +47,7 @@ pub(super) fn set_mode(
 /// Changes the settings of the current queue or draw, unless `mode` describes a different queue or draw.
 /// Returns whether it changed them.
 fn update_in_place(shard: &mut Shard, product: StorageSlot, mode: &SaleMode) -> bool {
-    let is_future = |opens_at: Option<LogTime>| opens_at.is_some_and(|time| time > shard.now);
+    let is_future = |opens_at: Option<UnixMillis>| opens_at.is_some_and(|time| time > shard.now);
     // A list that has opened cannot go back to before its opening.
     let keeps_opening = |old, new| is_future(old) || !is_future(new);
     match (mode, shard.queue_of(product), shard.draw_of(product)) {

@@ -15,7 +15,7 @@ use crate::types::view::ReservationStatus;
 use crate::types::waiting_lists::{
     EntryStatus, QueueSettings, QueueState, WaitingListConflict, WaitingListField, WaitingListId,
 };
-use crate::types::{BuyerId, GroupId, InvalidField, LogTime, Refusal};
+use crate::types::{BuyerId, GroupId, InvalidField, Refusal, UnixMillis};
 
 /// How far the admission schedule may lag behind the clock, which bounds a burst of admissions. Batches are
 /// some milliseconds apart, so a high rate needs several admissions in each batch.
@@ -96,12 +96,12 @@ pub(super) fn admit_by_operator(
     ctx: &mut ApplyContext<'_>,
     group: &GroupId,
     buyers: &[BuyerId],
-    expires_at: Option<LogTime>,
+    expires_at: Option<UnixMillis>,
 ) -> Result<StorageSlot, Refusal> {
     if !(1..=ADMIT_BUYERS_MAX).contains(&buyers.len()) || buyers.iter().any(BuyerId::is_erased) {
         return Err(Refusal::Invalid(InvalidField::WaitingList(WaitingListField::Buyers)));
     }
-    if expires_at.is_some_and(|time| time <= ctx.now() || time == LogTime::NEVER) {
+    if expires_at.is_some_and(|time| time <= ctx.now() || time == UnixMillis::NEVER) {
         return Err(Refusal::Invalid(InvalidField::WaitingList(WaitingListField::AdmissionExpiresAt)));
     }
     let product = ctx.shard.any_product_of_group(group)?;
@@ -157,7 +157,7 @@ enum QueueStep {
 
 /// Returns the earliest time at which a step is due, and the step to take. If several steps are due, an
 /// admission comes last.
-fn next_step(shard: &Shard, list: &WaitingList, queue: &QueueRecord) -> Option<(LogTime, QueueStep)> {
+fn next_step(shard: &Shard, list: &WaitingList, queue: &QueueRecord) -> Option<(UnixMillis, QueueStep)> {
     let index = shard.waiting_lists.index(list.id);
     let state = shard.queue_state(list, queue);
     // `queue_state` changes as soon as the clock reaches the opening time, but the schedule must change only
@@ -177,7 +177,7 @@ fn next_step(shard: &Shard, list: &WaitingList, queue: &QueueRecord) -> Option<(
             .map(|seed| (IMMEDIATELY, QueueStep::Shuffle(seed))),
         (is_finished != queue.finished_at.is_some())
             .then_some((IMMEDIATELY, QueueStep::SetFinished(is_finished))),
-        can_admit.then(|| (LogTime(queue.next_admission_us.div_ceil(1_000)), QueueStep::Admit)),
+        can_admit.then(|| (UnixMillis(queue.next_admission_us.div_ceil(1_000)), QueueStep::Admit)),
     ];
     let earliest = steps.iter().flatten().map(|&(time, _)| time).min()?;
     let step = steps.into_iter().flatten().find(|&(time, _)| time <= earliest.max(shard.now))?;
@@ -188,13 +188,13 @@ pub(super) fn compute_schedule(shard: &Shard, list: &WaitingList, queue: &QueueR
     ListSchedule {
         // Later than `IMMEDIATELY`, so that waitlist offers run first. An offer can take the free units or
         // mark a place as done.
-        step_at: next_step(shard, list, queue).map(|(time, _)| time.max(LogTime(IMMEDIATELY.0 + 1))),
+        step_at: next_step(shard, list, queue).map(|(time, _)| time.max(UnixMillis(IMMEDIATELY.0 + 1))),
         purge_at: purge_time(shard, list.id, queue),
         needs_leader_command: needs_seed(shard, list.id, queue),
     }
 }
 
-fn purge_time(shard: &Shard, id: WaitingListId, queue: &QueueRecord) -> Option<LogTime> {
+fn purge_time(shard: &Shard, id: WaitingListId, queue: &QueueRecord) -> Option<UnixMillis> {
     let has_waiting = shard.waiting_lists.index(id).waiting.len() > 0;
     queue.finished_at.filter(|_| has_waiting).map(|time| time.after(WAITING_LIST_RETENTION))
 }
@@ -229,7 +229,7 @@ pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: WaitingListId) -> boo
     true
 }
 
-fn admit(shard: &mut Shard, id: WaitingListId, slot: StorageSlot, deadline: LogTime) {
+fn admit(shard: &mut Shard, id: WaitingListId, slot: StorageSlot, deadline: UnixMillis) {
     let now = shard.now;
     shard.change_entry(slot, |place| (place.status, place.deadline) = (EntryStatus::Admitted, deadline));
     shard.waiting_lists.change_queue(id, |queue| {
@@ -256,7 +256,7 @@ fn end_admission(shard: &mut Shard, slot: StorageSlot) {
     } else if supply != StockSupply::Available {
         shard.release_admission_slot(slot);
         shard.change_entry(slot, |place| {
-            (place.status, place.deadline) = (EntryStatus::Waiting, LogTime::NEVER)
+            (place.status, place.deadline) = (EntryStatus::Waiting, UnixMillis::NEVER)
         });
     } else {
         shard

@@ -16,7 +16,7 @@ use crate::types::view::ReservationStatus;
 use crate::types::waiting_lists::{
     DrawPhase, EntryStatus, QueueState, SaleModeKind, WaitingListConflict, WaitingListId,
 };
-use crate::types::{BuyerId, ConflictState, InvalidField, LogDuration, LogTime, ProductId, Refusal};
+use crate::types::{BuyerId, ConflictState, DurationMillis, InvalidField, ProductId, Refusal, UnixMillis};
 
 impl Shard {
     /// Returns the available units that no waitlist entry is about to get. The result differs from the
@@ -174,7 +174,7 @@ fn next_offer(shard: &Shard, list: &WaitingList) -> Option<Waiter> {
     shard.waiting_lists.index(list.id).waiting.first_that_fits(available)
 }
 
-fn purge_time(shard: &Shard, list: &WaitingList) -> Option<LogTime> {
+fn purge_time(shard: &Shard, list: &WaitingList) -> Option<UnixMillis> {
     shard.waiting_lists.index(list.id).waiting.first()?;
     Some(shard.sale_ended_at(list.product)?.after(WAITING_LIST_RETENTION))
 }
@@ -213,7 +213,7 @@ impl ApplyContext<'_> {
         &mut self,
         slot: StorageSlot,
         status: EntryStatus,
-        duration: Option<LogDuration>,
+        duration: Option<DurationMillis>,
     ) -> Option<StorageSlot> {
         let entry = self.shard.waiting_lists.entry(slot).clone();
         let product = self.shard.products.at(entry.product);

@@ -151,7 +151,7 @@ fn plan_archive_files(shard: &Shard) -> Vec<Vec<ArchivedOrder>> {
 fn compare_plan(model: &ModelShard, shard: &Shard) -> CheckResult {
     let planned = plan_archive_files(shard).concat();
     let is_due = |&id: &_| {
-        model.is_rules_2_active
+        model.is_state_machine_v2
             && model.is_archivable(id)
             && model.held_units(&model.orders[&id].product) == 0
     };

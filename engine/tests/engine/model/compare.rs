@@ -20,7 +20,7 @@ const LISTED_HOLDS_MAX: usize = 20;
 #[derive(Default)]
 pub(crate) struct PreviousViews {
     /// Whether version 2 of the state machine's rules was active.
-    is_rules_2_active: bool,
+    is_state_machine_v2: bool,
     products: BTreeMap<ProductId, ProductView>,
     reservations: BTreeMap<ReservationId, ReservationView>,
     orders: BTreeMap<OrderId, OrderView>,
@@ -39,7 +39,7 @@ impl PreviousViews {
         self.compare_reservations(model, shard, events)?;
         self.compare_orders(model, shard, events)?;
         self.compare_refunds(model, shard, events)?;
-        self.is_rules_2_active = model.is_rules_2_active;
+        self.is_state_machine_v2 = model.is_state_machine_v2;
         compare_provider_state(model, shard)
     }
 
@@ -104,7 +104,7 @@ impl PreviousViews {
             let before = self.orders.get(&id).map(|before| OrderView {
                 sku: view.sku.clone(),
                 uncaptured_amount: view.uncaptured_amount,
-                returned_units: if self.is_rules_2_active {
+                returned_units: if self.is_state_machine_v2 {
                     before.returned_units
                 } else {
                     view.returned_units

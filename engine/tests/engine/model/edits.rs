@@ -1,8 +1,8 @@
 //! Generates edits of holds, and builds their commands.
 
 use engine::{
-    AmountLimits, BuyerId, ChargeKind, ChargeLine, Command, EditReservation, LogTime, Metadata,
-    MetadataPatch, ReservationId,
+    AmountLimits, BuyerId, ChargeKind, ChargeLine, Command, EditReservation, Metadata, MetadataPatch,
+    ReservationId, UnixMillis,
 };
 use proptest::option;
 use proptest::prelude::*;
@@ -30,7 +30,7 @@ impl EditSpec {
             reservation,
             is_from_buyer: self.edit.is_from_buyer && buyer.is_some(),
             buyer,
-            expires_at: self.hold_ms.map(|hold_ms| LogTime(created_at.0 + hold_ms)),
+            expires_at: self.hold_ms.map(|hold_ms| UnixMillis(created_at.0 + hold_ms)),
             ..self.edit.clone()
         }))
     }

@@ -1,6 +1,6 @@
 //! The products and buyers that the sequences use, addressed by number.
 
-use engine::{BuyerId, LogDuration, Metadata, ProductDetails, ProductId, ShardId};
+use engine::{BuyerId, DurationMillis, Metadata, ProductDetails, ProductId, ShardId};
 
 use crate::fixtures::parse_valid;
 
@@ -53,7 +53,7 @@ pub(crate) fn details(number: u8) -> ProductDetails {
         has_waitlist: number >= 3,
         offer_duration: [(4, 20_000), (5, 172_800_000), (6, 999)]
             .into_iter()
-            .find_map(|(with_offer, millis)| (number == with_offer).then_some(LogDuration(millis))),
+            .find_map(|(with_offer, millis)| (number == with_offer).then_some(DurationMillis(millis))),
         ..ProductDetails::default()
     }
 }

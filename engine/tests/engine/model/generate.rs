@@ -60,12 +60,12 @@ pub(crate) fn one_step(
     let rules = prop_oneof![100 => Just(None), 1 => (0..4_u16).prop_map(Some)];
     let flags = (prop::bool::weighted(0.2), prop::bool::weighted(0.1));
     (wait, action, option::weighted(0.45, key), deadline_ms, rules, flags).prop_map(
-        |(wait, action, key, deadline_ms, rules_version, (ends_batch, reloads_replica))| TestStep {
+        |(wait, action, key, deadline_ms, state_machine_version, (ends_batch, reloads_replica))| TestStep {
             wait,
             action,
             key,
             deadline_ms,
-            rules_version,
+            state_machine_version,
             ends_batch,
             reloads_replica,
         },
@@ -133,14 +133,14 @@ pub(crate) fn action(pace: TimePace) -> impl Strategy<Value = Action> {
         53 => hold_actions,
         report_weight => saga,
         36 => checkout_action(),
-        1 => Just(Action::ActivateRules(2)),
+        1 => Just(Action::UpgradeStateMachine(2)),
         9 => admin_action(),
         5 => catalog_edit(),
         16 => (past_request, any::<bool>()).prop_map(|(past, keeps_ids)| Action::Resend(past, keeps_ids)),
     ]
 }
 
-/// Generates the commands on holds and orders that need rules version 2 (the second version of the state
+/// Generates the commands on holds and orders that need state machine version 2 (the second version of the state
 /// machine).
 fn checkout_action() -> impl Strategy<Value = Action> {
     prop_oneof![
@@ -151,7 +151,7 @@ fn checkout_action() -> impl Strategy<Value = Action> {
         4 => (target_choice(), 0..6_u8).prop_map(|(pick, event)| Action::PaymentChanged(pick, event)),
         10 => (target_choice(), sync_spec()).prop_map(|(pick, spec)| Action::ReportSync(pick, spec)),
         1 => (select(vec!["eu", "us"]), 0..100_000_u64).prop_map(|(account, age_ms)| Action::AdvanceCursor(account, age_ms)),
-        1 => (any::<u8>(), select(vec![0, 1, 1, 2])).prop_map(|(byte, ahead)| Action::SetNodeRegister(byte, ahead)),
+        1 => (any::<u8>(), select(vec![0, 1, 1, 2])).prop_map(|(byte, ahead)| Action::SetCasRegister(byte, ahead)),
     ]
 }
 
@@ -173,7 +173,7 @@ fn admin_action() -> impl Strategy<Value = Action> {
         1 => product().prop_map(Action::Archive),
         9 => (product(), delta).prop_map(|(product, delta)| Action::Adjust(product, delta)),
         1 => Just(Action::InitShard),
-        1 => (0..4_u16).prop_map(Action::ActivateRules),
+        1 => (0..4_u16).prop_map(Action::UpgradeStateMachine),
     ]
 }
 

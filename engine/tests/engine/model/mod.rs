@@ -151,7 +151,7 @@ fn sale_cases() -> impl Strategy<Value = TestCase> {
     let setup = prop_oneof![
         1 => Just(Setup::Uninitialized),
         20 => Just(Setup::Sale),
-        35 => Just(Setup::Rules2Active),
+        35 => Just(Setup::StateMachineV2),
         5 => Just(Setup::NearKeyLimit),
         5 => Just(Setup::LargeGroup),
     ];
@@ -163,7 +163,7 @@ fn sale_cases() -> impl Strategy<Value = TestCase> {
 }
 
 fn archive_cases() -> impl Strategy<Value = TestCase> {
-    let setup = prop_oneof![1 => Just(Setup::Sale), 7 => Just(Setup::Rules2Active)];
+    let setup = prop_oneof![1 => Just(Setup::Sale), 7 => Just(Setup::StateMachineV2)];
     (setup, generate::archiving_steps()).prop_map(|(setup, steps)| TestCase { setup, steps })
 }
 

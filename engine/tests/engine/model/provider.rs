@@ -3,11 +3,11 @@
 
 use engine::command::ProviderEvent;
 use engine::saga::{PaymentTaskReport, ProviderResult};
-use engine::{Command, LogDuration, ProviderRefundId, RefundId, ReservationId};
+use engine::{Command, DurationMillis, ProviderRefundId, RefundId, ReservationId};
 
 use super::fixtures::id_number;
 use super::reference::{
-    ModelShard, OrderPayment, PaymentAttempt, PaymentStage, Reservation, Transition, needs_rules_2,
+    ModelShard, OrderPayment, PaymentAttempt, PaymentStage, Reservation, Transition, needs_state_machine_v2,
 };
 use super::steps::{ResultChoice, TargetChoice, pick_from, pick_reservation};
 use crate::fixtures::{parse_valid, refund_id, reservation_id};
@@ -61,7 +61,7 @@ pub(crate) fn build_task_report(
                 .iter()
                 .filter(|result| payment.is_some_and(|payment| advances_payment(payment, result)));
             let advancing = advancing
-                .filter(|result| model.is_rules_2_active || !needs_rules_2(result))
+                .filter(|result| model.is_state_machine_v2 || !needs_state_machine_v2(result))
                 .filter(|result| is_overdue || **result != ProviderResult::TimedOut)
                 .collect::<Vec<_>>();
             advancing
@@ -87,7 +87,7 @@ fn candidate_results(reservation: ReservationId, attempt: u8) -> Vec<ProviderRes
     let intent = format!("pi-{number}-{attempt}");
     // Some payments start without a stated window, and some have a window that ordinary waits exceed.
     let window =
-        ProviderResult::StartedWithWindow(LogDuration(if number % 4 == 1 { 300_000 } else { 1_000 }));
+        ProviderResult::StartedWithWindow(DurationMillis(if number % 4 == 1 { 300_000 } else { 1_000 }));
     let (first_start, second_start) = if number.is_multiple_of(4) {
         (ProviderResult::Started, window)
     } else {

@@ -1,7 +1,7 @@
 //! Two replicas of one shard. The first applies one command at a time and is sometimes reloaded from its
 //! snapshot. The second applies the same commands in larger batches and never restarts.
 
-use engine::{Batch, IdempotencyFingerprint, LogTime, Proposal, Shard};
+use engine::{Batch, IdempotencyFingerprint, Proposal, Shard, UnixMillis};
 
 use super::fixtures::SHARD;
 use super::reference::Request;
@@ -32,31 +32,36 @@ impl Replicas {
     }
 
     /// Applies the requests to the first replica as one batch and queues them for the second. If their time
-    /// or rules version differs from the queued batch, the second replica catches up first.
+    /// or state machine version differs from the queued batch, the second replica catches up first.
     pub(crate) fn apply(&mut self, requests: &[Request]) -> Result<ApplyOutput, String> {
-        self.apply_at(requests[0].now, requests[0].rules_version, requests)
+        self.apply_at(requests[0].now, requests[0].state_machine_version, requests)
     }
 
     /// Like [`Replicas::apply`], but the batch may be empty.
     pub(crate) fn apply_at(
         &mut self,
-        now: LogTime,
-        rules_version: u16,
+        now: UnixMillis,
+        state_machine_version: u16,
         requests: &[Request],
     ) -> Result<ApplyOutput, String> {
         let time = now.max(self.unbatched.now());
-        let can_join = |batch: &Batch| (batch.now, batch.rules_version) == (time, rules_version);
+        let can_join =
+            |batch: &Batch| (batch.now, batch.state_machine_version) == (time, state_machine_version);
         if !self.pending_batch.as_ref().is_some_and(can_join) {
             self.flush_pending_batch()?;
         }
         let proposals = requests.iter().map(to_proposal).collect::<Vec<_>>();
-        let applied = apply(&mut self.unbatched, Batch { now, rules_version, proposals: proposals.clone() });
+        let applied =
+            apply(&mut self.unbatched, Batch { now, state_machine_version, proposals: proposals.clone() });
         // A deadline that is already due would make the leader propose batches without end.
         if let Some(deadline) = self.unbatched.next_deadline().filter(|&deadline| deadline <= time) {
             return Err(format!("the next deadline, {deadline:?}, is not after the batch at {time:?}"));
         }
-        let pending =
-            self.pending_batch.get_or_insert(Batch { now: time, rules_version, proposals: Vec::new() });
+        let pending = self.pending_batch.get_or_insert(Batch {
+            now: time,
+            state_machine_version,
+            proposals: Vec::new(),
+        });
         pending.proposals.extend(proposals);
         self.pending_results.outcomes.extend(applied.outcomes.iter().cloned());
         self.pending_results.events.extend(applied.events.iter().cloned());

@@ -9,8 +9,8 @@ const HITS_MIN: u64 = 3;
 const OUTCOMES: &[(&str, &str)] = &[
     ("InitShard done", "Internal"),
     ("InitShard refused", "NotReady, KeyReused"),
-    ("ActivateRules done", "Internal"),
-    ("ActivateRules refused", "TooLate, Invalid Rules"),
+    ("UpgradeStateMachine done", "Internal"),
+    ("UpgradeStateMachine refused", "TooLate, Invalid StateMachineVersion"),
     ("PutProduct done", "Created, Product"),
     ("PutProduct replayed", "Created, Product"),
     (
@@ -152,8 +152,8 @@ const OUTCOMES: &[(&str, &str)] = &[
     ("PaymentChanged refused", "NotReady, NotFound, KeyReused, Conflict NoProviderPayment"),
     ("AdvanceProviderCursor done", "Internal"),
     ("AdvanceProviderCursor refused", "NotReady, KeyReused"),
-    ("SetNodeRegister done", "Internal"),
-    ("SetNodeRegister refused", "NotReady, RevisionMismatch"),
+    ("SetCasRegister done", "Internal"),
+    ("SetCasRegister refused", "NotReady, RevisionMismatch"),
     ("ProviderEvent done", "Internal"),
     ("ProviderEvent replayed", "Internal"),
     ("ProviderEvent refused", "NotReady, TooLate, NotFound, KeyReused"),

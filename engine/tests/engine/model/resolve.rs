@@ -1,15 +1,15 @@
 //! Turns moves into commands by resolving their targets against the model's current state.
 
 use engine::command::{
-    AbandonCheckout, AbandonPayment, ActivateRules, AdjustStock, Cancel, ChangeGroup, ChangeStatus,
-    ChangeStock, Checkout, Confirm, GroupChange, InitShard, NodeRegister, Pay, Purchase, PutProduct, Reserve,
-    ReturnUnits, SaveProduct,
+    AbandonCheckout, AbandonPayment, AdjustStock, Cancel, CasRegister, ChangeGroup, ChangeStatus,
+    ChangeStock, Checkout, Confirm, GroupChange, InitShard, Pay, Purchase, PutProduct, Reserve, ReturnUnits,
+    SaveProduct, UpgradeStateMachine,
 };
 use engine::saga::{PaymentOptions, PaymentParams};
 use engine::view::ReservationStatus;
 use engine::{
-    BuyerId, Command, Extension, IdempotencyScope, LogDuration, LogTime, OrderId, PaymentMode, RefundId,
-    ReservationId, SaleTerms,
+    BuyerId, Command, DurationMillis, Extension, IdempotencyScope, OrderId, PaymentMode, RefundId,
+    ReservationId, SaleTerms, UnixMillis,
 };
 
 use super::reference::{ModelShard, PaymentStage, Request, Reservation};
@@ -37,7 +37,9 @@ impl ActionResolver {
     pub(crate) fn build_command(&mut self, action: &Action, model: &ModelShard) -> Command {
         match action {
             Action::InitShard => Command::InitShard(InitShard { secret: [7; 16] }),
-            Action::ActivateRules(version) => Command::ActivateRules(ActivateRules { version: *version }),
+            Action::UpgradeStateMachine(version) => {
+                Command::UpgradeStateMachine(UpgradeStateMachine { version: *version })
+            }
             Action::PutProduct(product, change, revision) => {
                 Command::PutProduct(Box::new(build_put_product(*product, *change, *revision, model)))
             }
@@ -57,7 +59,7 @@ impl ActionResolver {
                 })
             }
             Action::ChangeGroup(product, paused, opens, closes) => {
-                let from_now = |millis: i64| LogTime(model.now.0.saturating_add_signed(millis));
+                let from_now = |millis: i64| UnixMillis(model.now.0.saturating_add_signed(millis));
                 let change = GroupChange {
                     paused: *paused,
                     opens_at: opens.map(from_now),
@@ -153,11 +155,11 @@ impl ActionResolver {
             Action::PaymentChanged(pick, event) => syncs::build_payment_changed(*pick, *event, model),
             Action::ReportSync(pick, spec) => syncs::build_sync_report(*pick, spec, model),
             Action::AdvanceCursor(account, age_ms) => {
-                Command::AdvanceProviderCursor(parse_valid(account), LogTime(model.now.0 - age_ms))
+                Command::AdvanceProviderCursor(parse_valid(account), UnixMillis(model.now.0 - age_ms))
             }
-            Action::SetNodeRegister(byte, ahead) => {
+            Action::SetCasRegister(byte, ahead) => {
                 let version = model.node_register.version + ahead;
-                Command::SetNodeRegister(Box::new(NodeRegister { version, value: vec![*byte] }))
+                Command::SetCasRegister(Box::new(CasRegister { version, value: vec![*byte] }))
             }
             Action::WaitingList(action) => action.to_command(model),
             Action::Archiving(_) | Action::Resend(..) => cancel(0),
@@ -169,7 +171,7 @@ impl ActionResolver {
         &mut self,
         past: PastRequest,
         keeps_ids: bool,
-        now: LogTime,
+        now: UnixMillis,
         model: &ModelShard,
     ) -> Option<Request> {
         let original = match past {
@@ -183,7 +185,7 @@ impl ActionResolver {
                 self.sent_requests.iter().rev().find(|request| request.key.as_ref() == Some(&record.scope))?
             }
         };
-        let mut request = Request { now, not_after: LogTime::NEVER, ..original.clone() };
+        let mut request = Request { now, not_after: UnixMillis::NEVER, ..original.clone() };
         if !keeps_ids {
             self.assign_new_ids(&mut request.command);
         }
@@ -343,14 +345,14 @@ fn build_put_product(
     let product = fixtures::product_id(product);
     let existing = model.products.get(&product);
     let mut terms = existing.map_or_else(|| initial_terms(&product), |existing| existing.terms.clone());
-    let from_now = |millis: i64| LogTime(model.now.0.saturating_add_signed(millis));
+    let from_now = |millis: i64| UnixMillis(model.now.0.saturating_add_signed(millis));
     match change {
         TermsChange::Nothing => {}
         TermsChange::Price(amount) => terms.price = usd(amount),
         TermsChange::Stock(stock) => terms.stock = stock,
         TermsChange::Limit(limit) => terms.max_per_buyer = limit,
         TermsChange::GroupLimit(limit) => terms.max_per_buyer_in_group = limit,
-        TermsChange::Hold(hold) => terms.hold_duration = LogDuration(hold),
+        TermsChange::Hold(hold) => terms.hold_duration = DurationMillis(hold),
         TermsChange::Opens(millis) => terms.opens_at = from_now(millis),
         TermsChange::Closes(millis) => terms.closes_at = millis.map(from_now),
         TermsChange::Mode(0) => terms.payment_mode = PaymentMode::External,
@@ -370,7 +372,7 @@ fn revision_of(product: &str, is_current: bool, model: &ModelShard) -> u64 {
 pub(crate) fn initial_terms(product: &str) -> SaleTerms {
     SaleTerms {
         max_per_buyer_in_group: product.starts_with("shoe").then_some(6),
-        hold_duration: LogDuration(if product == "card" { 600_000 } else { 60_000 }),
+        hold_duration: DurationMillis(if product == "card" { 600_000 } else { 60_000 }),
         payment_mode: match product {
             "slot" => PaymentMode::None,
             "card" | "shoe.44" => PaymentMode::Provider,

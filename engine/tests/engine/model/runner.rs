@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use engine::command::{Cancel, StockChange};
-use engine::{Command, CommandSuccess, IdempotencyScope, LogDuration, LogTime, Outcome};
+use engine::{Command, CommandSuccess, DurationMillis, IdempotencyScope, Outcome, UnixMillis};
 
 use super::archiving::{ArchivingDriver, compare_refund_list};
 use super::compare::{self, PreviousViews};
@@ -15,7 +15,9 @@ use super::resolve::{ActionResolver, idempotency_scope, initial_terms};
 use super::steps::{Action, DeadlineKind, TermsChange, TestStep, TimeChange};
 use super::waiting_list_compare::{self, UnloggedResponse};
 use super::{fixtures, trace};
-use crate::fixtures::{ACTIVATE_RULES_2, ApplyOutput, INIT_SHARD, START_TIME, put_product, reserve_one_unit};
+use crate::fixtures::{
+    ApplyOutput, INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, put_product, reserve_one_unit,
+};
 
 /// A setup and the sequence of moves that follows it.
 #[derive(Clone, Debug)]
@@ -35,8 +37,8 @@ pub(crate) enum Setup {
     LargeGroup,
     /// Like `Sale`, with version 2 of the state machine's rules active and two products whose buyers can edit
     /// their holds.
-    Rules2Active,
-    /// Like `Rules2Active`, with two units of each product, and waitlists.
+    StateMachineV2,
+    /// Like `StateMachineV2`, with two units of each product, and waitlists.
     ScarceStock,
 }
 
@@ -95,15 +97,15 @@ impl<'a> LockstepRunner<'a> {
             let product = fixtures::product_id(number);
             let mut terms = initial_terms(&product);
             if has_large_group {
-                (terms.max_per_buyer_in_group, terms.hold_duration) = (Some(14), LogDuration(600_000));
+                (terms.max_per_buyer_in_group, terms.hold_duration) = (Some(14), DurationMillis(600_000));
             }
             self.send(setup_request(put_product(&product, terms), 1), false)?;
         }
         match setup {
             Setup::NearKeyLimit => self.use_up_keys(),
             Setup::LargeGroup => self.reserve_large_group(),
-            Setup::Rules2Active => {
-                self.send(setup_request(ACTIVATE_RULES_2, 1), false)?;
+            Setup::StateMachineV2 => {
+                self.send(setup_request(UPGRADE_STATE_MACHINE_TO_V2, 1), false)?;
                 [0, 4].into_iter().try_for_each(|product| {
                     let save = Action::SaveProduct(product, TermsChange::Nothing, None, 1, None);
                     let command = self.resolver.build_command(&save, &self.model);
@@ -116,7 +118,7 @@ impl<'a> LockstepRunner<'a> {
     }
 
     fn set_up_scarce_stock(&mut self) -> CheckResult {
-        self.send(setup_request(ACTIVATE_RULES_2, 1), false)?;
+        self.send(setup_request(UPGRADE_STATE_MACHINE_TO_V2, 1), false)?;
         for product in fixtures::INITIAL_PRODUCTS {
             let save = Action::SaveProduct(product, TermsChange::Nothing, None, 3 + product % 2, None);
             for action in [save, Action::ChangeStock(product, StockChange::Total(2), None, None)] {
@@ -167,7 +169,7 @@ impl<'a> LockstepRunner<'a> {
     /// Advances the model's time. The passing of time can create waitlist offers, and the model copies their
     /// ids from the engine's events. So once a queue, waitlist or draw (lottery) exists, the first replica
     /// gets an empty batch here. The second replica still gets the new time together with the next command.
-    fn advance_time(&mut self, now: LogTime) -> CheckResult {
+    fn advance_time(&mut self, now: UnixMillis) -> CheckResult {
         if self.model.waiting_lists.created_count == 0 || now <= self.model.now {
             self.model.advance_time(now);
             return Ok(());
@@ -175,29 +177,31 @@ impl<'a> LockstepRunner<'a> {
         if let Some(trace) = &mut self.trace {
             trace.push(trace::format_empty_batch(now));
         }
-        let applied = self.replicas.apply_at(now, self.model.active_rules_version(), &[])?;
+        let applied = self.replicas.apply_at(now, self.model.active_state_machine_version(), &[])?;
         self.model.engine_events = applied.events.iter().map(|event| event.payload.clone()).collect();
         self.model.advance_time(now);
         self.compare_state(&applied)
     }
 
-    fn time_after(&self, wait: TimeChange) -> LogTime {
+    fn time_after(&self, wait: TimeChange) -> UnixMillis {
         let now = self.model.now.0;
         match wait {
-            TimeChange::None => LogTime(now),
-            TimeChange::Millis(millis) => LogTime(now + millis),
-            TimeChange::BackdateMillis(millis) => LogTime(now - millis),
+            TimeChange::None => UnixMillis(now),
+            TimeChange::Millis(millis) => UnixMillis(now + millis),
+            TimeChange::BackdateMillis(millis) => UnixMillis(now - millis),
             TimeChange::Until(kind, nth, offset_ms) => {
                 let mut deadlines = self.deadlines(kind).collect::<Vec<_>>();
                 deadlines.sort_unstable();
                 deadlines.dedup();
                 let deadline = deadlines.get(usize::from(nth)).or(deadlines.last());
-                deadline.map_or(LogTime(now), |deadline| LogTime(deadline.0.saturating_add_signed(offset_ms)))
+                deadline.map_or(UnixMillis(now), |deadline| {
+                    UnixMillis(deadline.0.saturating_add_signed(offset_ms))
+                })
             }
         }
     }
 
-    fn deadlines(&self, kind: DeadlineKind) -> Box<dyn Iterator<Item = LogTime> + '_> {
+    fn deadlines(&self, kind: DeadlineKind) -> Box<dyn Iterator<Item = UnixMillis> + '_> {
         let model = &self.model;
         match kind {
             DeadlineKind::Timeout => {
@@ -224,7 +228,7 @@ impl<'a> LockstepRunner<'a> {
         }
     }
 
-    fn build_request(&mut self, step: &TestStep, now: LogTime) -> Request {
+    fn build_request(&mut self, step: &TestStep, now: UnixMillis) -> Request {
         if let Action::Resend(past, keeps_ids) = step.action
             && let Some(request) = self.resolver.resend(past, keeps_ids, now, &self.model)
         {
@@ -238,11 +242,13 @@ impl<'a> LockstepRunner<'a> {
         };
         let command = command.unwrap_or_else(|| self.resolver.build_command(&step.action, &self.model));
         let key = step.key.and_then(|key| idempotency_scope(&command, key));
-        let deadline = |millis: i64| LogTime(self.model.now.0.saturating_add_signed(millis));
-        let not_after = step.deadline_ms.map_or(LogTime::NEVER, deadline);
+        let deadline = |millis: i64| UnixMillis(self.model.now.0.saturating_add_signed(millis));
+        let not_after = step.deadline_ms.map_or(UnixMillis::NEVER, deadline);
         Request {
             now,
-            rules_version: step.rules_version.unwrap_or(self.model.active_rules_version()),
+            state_machine_version: step
+                .state_machine_version
+                .unwrap_or(self.model.active_state_machine_version()),
             command,
             key,
             not_after,
@@ -336,8 +342,8 @@ impl<'a> LockstepRunner<'a> {
     }
 }
 
-fn setup_request(command: Command, rules_version: u16) -> Request {
-    Request { now: START_TIME, rules_version, command, key: None, not_after: LogTime::NEVER }
+fn setup_request(command: Command, state_machine_version: u16) -> Request {
+    Request { now: START_TIME, state_machine_version, command, key: None, not_after: UnixMillis::NEVER }
 }
 
 /// Removes every move that the failure does not need. Proptest can leave such moves behind, because it tries

@@ -19,8 +19,8 @@ pub(crate) struct TestStep {
     pub(crate) key: Option<KeyChoice>,
     /// The command's deadline in milliseconds, relative to the batch time.
     pub(crate) deadline_ms: Option<i64>,
-    /// The batch's rules (state machine) version, if it differs from the active version.
-    pub(crate) rules_version: Option<u16>,
+    /// The batch's state machine version, if it differs from the active version.
+    pub(crate) state_machine_version: Option<u16>,
     /// Whether the second replica's batch ends after this move.
     pub(crate) ends_batch: bool,
     /// Whether the first replica is then reloaded from its snapshot.
@@ -87,7 +87,7 @@ pub(crate) enum Caller {
 #[derive(Clone, Debug)]
 pub(crate) enum Action {
     InitShard,
-    ActivateRules(u16),
+    UpgradeStateMachine(u16),
     /// Changes a product. With `Fixed(true)` the command requires the current revision, and with `Fixed(false)`
     /// a wrong revision.
     PutProduct(u8, TermsChange, Option<bool>),
@@ -135,7 +135,7 @@ pub(crate) enum Action {
     AdvanceCursor(&'static str, u64),
     /// Writes this byte to the shard's compare-and-set register. The `u64` is added to the current version to
     /// give the version of the write.
-    SetNodeRegister(u8, u64),
+    SetCasRegister(u8, u64),
     /// An action on the order archive, or the erasure of a buyer.
     Archiving(ArchivingAction),
     /// An action on a queue, waitlist or draw.

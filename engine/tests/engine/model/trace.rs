@@ -3,7 +3,8 @@
 use engine::saga::PaymentTaskReport;
 use engine::waiting_lists::{JoinRequest, WaitingListCommand};
 use engine::{
-    BuyerId, Command, CommandSuccess, LogTime, OrderId, Outcome, RefundId, Refusal, ReservationId, SaleTerms,
+    BuyerId, Command, CommandSuccess, OrderId, Outcome, RefundId, Refusal, ReservationId, SaleTerms,
+    UnixMillis,
 };
 
 use super::fixtures::id_number;
@@ -16,11 +17,11 @@ pub(crate) fn format_step(request: &Request, outcome: &Outcome, reloads: bool) -
     if let Some(key) = &request.key {
         line.push_str(&format!(", {} of {} at {}", key.key, key.principal, key.route));
     }
-    if request.not_after != LogTime::NEVER {
+    if request.not_after != UnixMillis::NEVER {
         line.push_str(&format!(", until {}", format_time(request.not_after)));
     }
-    if request.rules_version != 1 {
-        line.push_str(&format!(", rules {}", request.rules_version));
+    if request.state_machine_version != 1 {
+        line.push_str(&format!(", rules {}", request.state_machine_version));
     }
     let result = match outcome {
         Outcome::Done(done) => format!("done: {}", format_success(done)),
@@ -34,7 +35,7 @@ pub(crate) fn format_step(request: &Request, outcome: &Outcome, reloads: bool) -
 }
 
 /// Formats a batch without commands.
-pub(crate) fn format_empty_batch(now: LogTime) -> String {
+pub(crate) fn format_empty_batch(now: UnixMillis) -> String {
     format!("{} empty batch", format_time(now))
 }
 
@@ -85,7 +86,7 @@ fn format_terms(terms: &SaleTerms) -> String {
         ", limit {} {:?}, hold {} ms",
         terms.max_per_buyer, terms.max_per_buyer_in_group, terms.hold_duration.0
     ));
-    if terms.opens_at != LogTime::default() {
+    if terms.opens_at != UnixMillis::default() {
         text.push_str(&format!(", opens {}", format_time(terms.opens_at)));
     }
     if let Some(closes_at) = terms.closes_at {
@@ -98,7 +99,7 @@ fn format_terms(terms: &SaleTerms) -> String {
 }
 
 /// Formats a time relative to the start of the sequence.
-fn format_time(at: LogTime) -> String {
+fn format_time(at: UnixMillis) -> String {
     let millis = i128::from(at.0) - i128::from(START_TIME.0);
     format!("{}.{:03} s", millis.div_euclid(1_000), millis.rem_euclid(1_000))
 }
@@ -106,7 +107,7 @@ fn format_time(at: LogTime) -> String {
 fn format_command(command: &Command) -> String {
     match command {
         Command::InitShard(_) => "init shard".into(),
-        Command::ActivateRules(rules) => format!("activate rules {}", rules.version),
+        Command::UpgradeStateMachine(rules) => format!("activate rules {}", rules.version),
         Command::PutProduct(put) => {
             let precondition =
                 put.if_revision.map_or(String::new(), |revision| format!(" if revision {revision}"));

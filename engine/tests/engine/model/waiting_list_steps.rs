@@ -9,7 +9,7 @@ use engine::waiting_lists::{
     BeaconRound, DrawPhase, DrawSettings, EntryStatus, JoinRequest, QueuePatch, QueueSettings, SaleMode,
     SaleModeKind, WaitingListCommand, WaitingListId, WaitingListName, WaitingListTask,
 };
-use engine::{BuyerId, Command, GroupId, LogDuration, LogTime};
+use engine::{BuyerId, Command, DurationMillis, GroupId, UnixMillis};
 use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -140,13 +140,13 @@ impl ModeSpec {
                 let round = BeaconRound {
                     chain_hash: [1; 32],
                     round: 1,
-                    due_at: LogTime(closes_at.0 + beacon_delay_ms),
+                    due_at: UnixMillis(closes_at.0 + beacon_delay_ms),
                 };
                 SaleMode::Draw(DrawSettings {
                     opens_at: opens_in_ms.map(time),
                     closes_at,
                     beacon: current.map_or(round, |draw| draw.beacon),
-                    offer_duration: offer_ms.map(LogDuration),
+                    offer_duration: offer_ms.map(DurationMillis),
                     message: None,
                 })
             }
@@ -154,8 +154,8 @@ impl ModeSpec {
     }
 }
 
-fn from_now(millis: i64, model: &ModelShard) -> LogTime {
-    LogTime(model.now.0.saturating_add_signed(millis))
+fn from_now(millis: i64, model: &ModelShard) -> UnixMillis {
+    UnixMillis(model.now.0.saturating_add_signed(millis))
 }
 
 fn next_leader_command(random: u8, size: usize, model: &ModelShard) -> Option<WaitingListCommand> {
@@ -348,7 +348,7 @@ fn mode_spec(mode: SaleModeKind) -> BoxedStrategy<ModeSpec> {
             let settings = queue_patch().prop_map(|patch| QueueSettings {
                 max_active: patch.max_active.unwrap_or(1),
                 admit_per_minute: patch.admit_per_minute.flatten(),
-                admission_duration: patch.admission_duration.unwrap_or(LogDuration(30_000)),
+                admission_duration: patch.admission_duration.unwrap_or(DurationMillis(30_000)),
                 opens_at: None,
                 max_waiting: patch.max_waiting.unwrap_or(100),
                 paused: patch.paused.unwrap_or(false),
@@ -376,7 +376,9 @@ fn queue_patch() -> impl Strategy<Value = QueuePatch> {
     (
         option::of(mostly_valid(&[1, 1, 2, 3], &[0, 2_000_001])),
         option::of(option::of(mostly_valid(&[1, 7, 60, 6_000], &[0]))),
-        option::of(mostly_valid(&[1_000, 10_000, 120_000, DAY_MS], &[999, DAY_MS + 1]).prop_map(LogDuration)),
+        option::of(
+            mostly_valid(&[1_000, 10_000, 120_000, DAY_MS], &[999, DAY_MS + 1]).prop_map(DurationMillis),
+        ),
         option::of(mostly_valid(&[2, 4, 2_000_000, 2_000_000], &[0, 2_000_001])),
         option::weighted(0.7, prop::bool::weighted(0.15)),
         option::of(option::of(Just(parse_valid("Back soon")))),

@@ -1,14 +1,14 @@
 //! Generates batches of random commands over a small id space, so that commands often interact.
 
 use engine::command::{
-    AbandonCheckout, AbandonPayment, ActivateRules, AdjustStock, Cancel, Checkout, Confirm, Pay,
-    PaymentChanged, ProviderEvent, Purchase, PutProduct, Refund, Reserve, ReturnUnits, SaveProduct,
+    AbandonCheckout, AbandonPayment, AdjustStock, Cancel, Checkout, Confirm, Pay, PaymentChanged,
+    ProviderEvent, Purchase, PutProduct, Refund, Reserve, ReturnUnits, SaveProduct, UpgradeStateMachine,
 };
 use engine::saga::{ObservedPayment, ObservedRefund, PaymentParams, PaymentTaskReport, ProviderResult};
 use engine::view::RefundStatus;
 use engine::{
-    BuyerId, ChargeKind, ChargeLine, Command, EditReservation, LogDuration, LogTime, Money, OrderId,
-    PaymentMode, ProductDetails, ProductId, ReservationId, SaleTerms, limits,
+    BuyerId, ChargeKind, ChargeLine, Command, DurationMillis, EditReservation, Money, OrderId, PaymentMode,
+    ProductDetails, ProductId, ReservationId, SaleTerms, UnixMillis, limits,
 };
 use proptest::option;
 use proptest::prelude::*;
@@ -21,7 +21,7 @@ use crate::fixtures::{
 /// A batch time and its commands.
 #[derive(Clone, Debug)]
 pub(crate) struct TestBatch {
-    pub(crate) now: LogTime,
+    pub(crate) now: UnixMillis,
     pub(crate) requests: Vec<Request>,
     /// Whether one replica is reloaded from its snapshot before the batch.
     pub(crate) reload: bool,
@@ -32,7 +32,7 @@ pub(crate) struct TestBatch {
 pub(crate) struct Request {
     pub(crate) command: Command,
     pub(crate) key: Option<u8>,
-    pub(crate) not_after: LogTime,
+    pub(crate) not_after: UnixMillis,
 }
 
 /// Generates fewer than `max_len` batches. Time usually advances a little, but sometimes jumps by a hold
@@ -52,10 +52,11 @@ pub(crate) fn batches(max_len: usize) -> impl Strategy<Value = Vec<TestBatch>> {
             .map(|(step, requests, reload)| {
                 now = now.saturating_add_signed(step);
                 let requests = requests.into_iter().map(|(command, key, timeout)| {
-                    let not_after = timeout.map_or(LogTime::NEVER, |timeout| LogTime(now + timeout - 1));
+                    let not_after =
+                        timeout.map_or(UnixMillis::NEVER, |timeout| UnixMillis(now + timeout - 1));
                     Request { command, key, not_after }
                 });
-                TestBatch { now: LogTime(now), requests: requests.collect(), reload }
+                TestBatch { now: UnixMillis(now), requests: requests.collect(), reload }
             })
             .collect()
     })
@@ -83,7 +84,7 @@ fn command() -> impl Strategy<Value = Command> {
         1 => product().prop_map(Command::PauseProduct),
         2 => product().prop_map(Command::ResumeProduct),
         1 => Just(Command::ArchiveProduct(parse_valid("shoe.44"))),
-        6 => select(vec![0, 1, 2, 2, 2]).prop_map(|version| Command::ActivateRules(ActivateRules { version })),
+        6 => select(vec![0, 1, 2, 2, 2]).prop_map(|version| Command::UpgradeStateMachine(UpgradeStateMachine { version })),
         14 => edit(),
         2 => (reservation_from_small_range(), buyer())
             .prop_map(|(reservation, buyer)| Command::AbandonPayment(AbandonPayment { reservation, buyer })),
@@ -94,7 +95,7 @@ fn command() -> impl Strategy<Value = Command> {
             let (event, intent) = (parse_valid(&format!("evt-{event}")), parse_valid("pi-0"));
             Command::PaymentChanged(Box::new(PaymentChanged { event, reservation, intent }))
         }),
-        1 => (0..9_u64).prop_map(|time| Command::AdvanceProviderCursor(parse_valid("main"), LogTime(time))),
+        1 => (0..9_u64).prop_map(|time| Command::AdvanceProviderCursor(parse_valid("main"), UnixMillis(time))),
     ]
 }
 
@@ -104,7 +105,7 @@ fn edit() -> impl Strategy<Value = Command> {
             .prop_map(|(kind, amount)| ChargeLine { kind, amount });
     let charges = option::weighted(0.4, option::weighted(0.8, prop::collection::vec(charge, 0..3)));
     let expires_at =
-        option::weighted(0.2, (0..2_000_000_u64).prop_map(|millis| LogTime(START_TIME.0 + millis)));
+        option::weighted(0.2, (0..2_000_000_u64).prop_map(|millis| UnixMillis(START_TIME.0 + millis)));
     (reservation_from_small_range(), buyer(), option::of(0..6_u32), charges, expires_at).prop_map(
         |(reservation, buyer, quantity, charges, expires_at)| {
             let is_from_buyer = buyer.is_some();
@@ -184,7 +185,7 @@ fn report() -> impl Strategy<Value = Command> {
             ProviderResult::RefundReduced(refund, 50),
         ])),
         1 => Just(ProviderResult::Unchanged),
-        4 => Just(ProviderResult::StartedWithWindow(LogDuration(5_000))),
+        4 => Just(ProviderResult::StartedWithWindow(DurationMillis(5_000))),
         1 => Just(ProviderResult::RequestFailed(code())),
         1 => Just(ProviderResult::TimedOut),
         2 => select(vec![0, 50, u64::MAX]).prop_map(ProviderResult::PartiallyCaptured),
@@ -255,9 +256,9 @@ fn put() -> impl Strategy<Value = Command> {
         |(product, (opens, closes), (limit, group_limit), (hold, variant, if_revision))| {
             let terms = SaleTerms {
                 max_per_buyer_in_group: group_limit,
-                hold_duration: LogDuration(if hold == 0 { 10_000 } else { hold }),
-                opens_at: LogTime(opens.map_or(0, |opens| START_TIME.0 + opens)),
-                closes_at: closes.map(|closes| LogTime(START_TIME.0 + closes * 20)),
+                hold_duration: DurationMillis(if hold == 0 { 10_000 } else { hold }),
+                opens_at: UnixMillis(opens.map_or(0, |opens| START_TIME.0 + opens)),
+                closes_at: closes.map(|closes| UnixMillis(START_TIME.0 + closes * 20)),
                 payment_mode: match &*product {
                     "slot" => PaymentMode::None,
                     "card" if variant != 2 => PaymentMode::Provider,

@@ -6,7 +6,7 @@ use engine::saga::{
     ObservedPayment, ObservedRefund, PaymentTask, PaymentTaskReport, PaymentTaskStep, ProviderResult,
 };
 use engine::view::RefundStatus;
-use engine::{IntentId, LogDuration, OrderId, ProviderRefundId};
+use engine::{DurationMillis, IntentId, OrderId, ProviderRefundId};
 
 use crate::fixtures::parse_valid;
 
@@ -33,7 +33,7 @@ impl FakeProvider {
     pub(crate) fn execute(&mut self, task: &PaymentTask, roll: u8) -> PaymentTaskReport {
         let result = match &task.step {
             PaymentTaskStep::Start if task.intent_options.is_some() => {
-                ProviderResult::StartedWithWindow(LogDuration(90_000))
+                ProviderResult::StartedWithWindow(DurationMillis(90_000))
             }
             PaymentTaskStep::Start => ProviderResult::Started,
             PaymentTaskStep::Create { .. } => self.create_intent(task),

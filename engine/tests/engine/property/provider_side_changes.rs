@@ -12,8 +12,8 @@ use proptest::sample::{Index, select};
 use super::ledger::{PAYMENT_TOTAL, ProviderLedger};
 use super::replica::Replica;
 use crate::fixtures::{
-    ACTIVATE_RULES_2, START_TIME, apply, order_id, parse_valid, payment_params, put_product, refund_id,
-    reservation_id, reserve_one_unit, return_id, sale_terms, usd,
+    START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, order_id, parse_valid, payment_params, put_product,
+    refund_id, reservation_id, reserve_one_unit, return_id, sale_terms, usd,
 };
 
 const ORDER_QUANTITY: u32 = 4;
@@ -97,7 +97,7 @@ impl OrderSimulation {
         let reserve = Reserve { quantity: ORDER_QUANTITY, ..reserve_one_unit(1, "coat", "alice") };
         let purchase = Purchase { reserve, params: payment_params("main", "visa") };
         for command in [
-            ACTIVATE_RULES_2,
+            UPGRADE_STATE_MACHINE_TO_V2,
             put_product("coat", terms),
             Command::Purchase(Box::new(purchase)),
             Command::ReportTask(report(0, ProviderResult::Started)),

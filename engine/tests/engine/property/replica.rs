@@ -1,7 +1,8 @@
 //! A shard wrapper that applies generated batches and checks invariants.
 
 use engine::{
-    Batch, Command, LogDuration, LogTime, Outcome, PaymentMode, Proposal, Refusal, SaleTerms, Shard, ShardId,
+    Batch, Command, DurationMillis, Outcome, PaymentMode, Proposal, Refusal, SaleTerms, Shard, ShardId,
+    UnixMillis,
 };
 use proptest::prelude::*;
 
@@ -21,7 +22,7 @@ impl Replica {
     pub(crate) fn new() -> Replica {
         let mut shard = Shard::new(ShardId(0));
         let products = ["shoe.42", "shoe.43", "shoe.44", "slot", "card"].map(put_initial_product);
-        apply(&mut shard, LogTime(0), [INIT_SHARD].into_iter().chain(products).map(Proposal::new));
+        apply(&mut shard, UnixMillis(0), [INIT_SHARD].into_iter().chain(products).map(Proposal::new));
         Replica { shard, stats: StatsOracle::default() }
     }
 
@@ -32,18 +33,20 @@ impl Replica {
     pub(crate) fn apply_without_events(&mut self, batch: &TestBatch) -> Vec<Outcome> {
         let mut outcomes = Vec::new();
         let proposals = batch.requests.iter().map(to_proposal).collect();
-        let batch = Batch { now: batch.now, rules_version: self.shard.rules_version(), proposals };
+        let batch =
+            Batch { now: batch.now, state_machine_version: self.shard.state_machine_version(), proposals };
         self.shard.apply_without_events(&batch, &mut outcomes);
         outcomes
     }
 
     pub(crate) fn apply_one_by_one(&mut self, batch: &TestBatch) -> ApplyOutput {
         let mut applied = self.send(batch.now, &[]);
-        // Read the rules (state machine) version once: a command that activates a new version affects only
+        // Read the state machine version once: a command that activates a new version affects only
         // later batches.
-        let rules_version = self.shard.rules_version();
+        let state_machine_version = self.shard.state_machine_version();
         for request in &batch.requests {
-            let single = Batch { now: batch.now, rules_version, proposals: vec![to_proposal(request)] };
+            let single =
+                Batch { now: batch.now, state_machine_version, proposals: vec![to_proposal(request)] };
             let single = apply_batch(&mut self.shard, &single);
             applied.outcomes.extend(single.outcomes);
             applied.events.extend(single.events);
@@ -51,18 +54,18 @@ impl Replica {
         applied
     }
 
-    pub(crate) fn send(&mut self, now: LogTime, requests: &[Request]) -> ApplyOutput {
+    pub(crate) fn send(&mut self, now: UnixMillis, requests: &[Request]) -> ApplyOutput {
         apply(&mut self.shard, now, requests.iter().map(to_proposal))
     }
 
     /// Returns the result of the leader's check before proposing. Returns `None` if the command is not a
-    /// reservation request, has a known idempotency key, is past its deadline or needs a newer rules version.
+    /// reservation request, has a known idempotency key, is past its deadline or needs a newer state machine version.
     pub(crate) fn precheck_attempt(&self, request: &Request) -> Option<Result<(), Refusal>> {
         let attempt = request.command.reservation_attempt()?;
         let key = to_proposal(request).key_fingerprint;
         if key.is_some_and(|key| self.shard.lookup_idempotency_key(&key).is_some())
             || request.not_after < self.shard.now()
-            || request.command.required_rules_version() > self.shard.rules_version()
+            || request.command.required_state_machine_version() > self.shard.state_machine_version()
         {
             return None;
         }
@@ -104,5 +107,8 @@ fn put_initial_product(product: &str) -> Command {
         "card" => PaymentMode::Provider,
         _ => PaymentMode::External,
     };
-    put_product(product, SaleTerms { hold_duration: LogDuration(10_000), payment_mode, ..sale_terms(12, 5) })
+    put_product(
+        product,
+        SaleTerms { hold_duration: DurationMillis(10_000), payment_mode, ..sale_terms(12, 5) },
+    )
 }

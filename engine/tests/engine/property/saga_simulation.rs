@@ -7,14 +7,14 @@ use engine::command::{AbandonPayment, Pay, ProviderEvent, Purchase, Refund, Rese
 use engine::lists::{self, ListFilter, ShardLists};
 use engine::saga::{PaymentParams, PaymentTask, PaymentTaskReport, PaymentTaskStep};
 use engine::view::{AlarmCounts, CaptureStatus, OrderStatus, OrderView};
-use engine::{ChargeKind, ChargeLine, Command, EditReservation, LogTime, Proposal, Shard};
+use engine::{ChargeKind, ChargeLine, Command, EditReservation, Proposal, Shard, UnixMillis};
 use proptest::prelude::*;
 
 use super::provider::{FakeProvider, IntentStatus};
 use super::replica::Replica;
 use crate::fixtures::{
-    ACTIVATE_RULES_2, START_TIME, apply, cancel, order_id, parse_valid, refund_id, reload_from_snapshot,
-    reservation_id, reserve_one_unit, return_id,
+    START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, cancel, order_id, parse_valid, refund_id,
+    reload_from_snapshot, reservation_id, reserve_one_unit, return_id,
 };
 
 /// One step of the simulation. Indexes are taken modulo the number of existing items.
@@ -27,7 +27,7 @@ pub(crate) enum Action {
     Refund(u64, u64, Option<u64>, bool),
     ProviderEvent(u64, u8),
     /// Activates version 2 of the state machine's rules.
-    ActivateRules2,
+    UpgradeStateMachineToV2,
     /// Sets the quantity and a shipping charge.
     Edit(u64, u32, i64),
     AbandonPayment(u64),
@@ -53,7 +53,7 @@ pub(crate) fn actions(max_len: usize) -> impl Strategy<Value = Vec<Action>> {
         3 => (id(), id(), prop::option::of(1..200_u64), any::<bool>())
             .prop_map(|(refund, order, amount, restock)| Action::Refund(refund, order, amount, restock)),
         1 => (id(), any::<u8>()).prop_map(|(reservation, event)| Action::ProviderEvent(reservation, event)),
-        2 => Just(Action::ActivateRules2),
+        2 => Just(Action::UpgradeStateMachineToV2),
         6 => (id(), 1..4_u32, 0..100_i64).prop_map(|(reservation, quantity, shipping)| Action::Edit(reservation, quantity, shipping)),
         3 => id().prop_map(Action::AbandonPayment),
         2 => id().prop_map(Action::ReturnUnits),
@@ -71,7 +71,7 @@ pub(crate) fn actions(max_len: usize) -> impl Strategy<Value = Vec<Action>> {
 /// The state of the simulation.
 pub(crate) struct SagaSimulation {
     shard: Shard,
-    now: LogTime,
+    now: UnixMillis,
     provider: FakeProvider,
     /// Every task and every report so far.
     past_tasks: Vec<PaymentTask>,
@@ -112,7 +112,7 @@ impl SagaSimulation {
                 let event = ProviderEvent { event, reservation, intent: None, refund: None };
                 self.send(Command::ProviderEvent(event));
             }
-            Action::ActivateRules2 => self.send(ACTIVATE_RULES_2),
+            Action::UpgradeStateMachineToV2 => self.send(UPGRADE_STATE_MACHINE_TO_V2),
             Action::Edit(number, quantity, amount) => {
                 self.send(Command::EditReservation(Box::new(EditReservation {
                     reservation: reservation_id(number),
@@ -147,7 +147,7 @@ impl SagaSimulation {
                 }
             }
             Action::Wait(millis) => {
-                self.now = LogTime(self.now.0 + millis);
+                self.now = UnixMillis(self.now.0 + millis);
                 apply(&mut self.shard, self.now, []);
             }
             Action::Reload => self.shard = reload_from_snapshot(&self.shard),

@@ -1,9 +1,9 @@
-//! JWT claims and their validation. Times use [`LogTime`] only as milliseconds since the Unix epoch; they do
+//! JWT claims and their validation. Times use [`UnixMillis`] only as milliseconds since the Unix epoch; they do
 //! not come from the Raft log.
 
 use std::time::Duration;
 
-use engine::{BuyerId, LogTime};
+use engine::{BuyerId, UnixMillis};
 use jsonwebtoken::{Algorithm, Validation};
 use serde_json::{Map, Value};
 
@@ -59,7 +59,7 @@ impl ClaimsPolicy {
         }
         let buyer = claim("sub").as_str().ok_or_else(|| invalid_claim("sub"))?;
         let not_before = match claim("nbf") {
-            Value::Null => LogTime(0),
+            Value::Null => UnixMillis(0),
             nbf => parse_numeric_date(nbf).ok_or_else(|| invalid_claim("nbf"))?,
         };
         Ok(VerifiedClaims {
@@ -78,13 +78,13 @@ pub(super) type Claims = Map<String, Value>;
 pub(super) struct VerifiedClaims {
     pub(super) buyer: BuyerId,
     /// `nbf`, or the Unix epoch if the claim is absent.
-    not_before: LogTime,
-    expires_at: LogTime,
+    not_before: UnixMillis,
+    expires_at: UnixMillis,
 }
 
 impl VerifiedClaims {
     /// Returns the buyer if the token is valid at `now`, allowing `leeway` of clock skew.
-    pub(super) fn validate_at(self, now: LogTime, leeway: Duration) -> Result<BuyerId, JwtError> {
+    pub(super) fn validate_at(self, now: UnixMillis, leeway: Duration) -> Result<BuyerId, JwtError> {
         let leeway = u64::try_from(leeway.as_millis()).unwrap_or(u64::MAX);
         if now.0 >= self.expires_at.0.saturating_add(leeway) {
             return Err(JwtError::Expired(self.expires_at));
@@ -97,9 +97,9 @@ impl VerifiedClaims {
 }
 
 /// Parses a `NumericDate` (RFC 7519, section 2): seconds since the Unix epoch, possibly fractional.
-fn parse_numeric_date(value: &Value) -> Option<LogTime> {
+fn parse_numeric_date(value: &Value) -> Option<UnixMillis> {
     let seconds = value.as_f64().filter(|seconds| *seconds >= 0.0)?;
     // The cast saturates at `u64::MAX`, which effectively means never.
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
-    Some(LogTime((seconds * 1_000.0) as u64))
+    Some(UnixMillis((seconds * 1_000.0) as u64))
 }

@@ -1,6 +1,6 @@
 //! JWT verification errors.
 
-use engine::{BuyerId, LogTime};
+use engine::{BuyerId, UnixMillis};
 use jsonwebtoken::errors::{Error, ErrorKind};
 
 use crate::time;
@@ -39,9 +39,9 @@ pub enum JwtError {
     #[error("the JWT's `{0}` claim does not meet this shop's requirements")]
     UnmetRule(String),
     #[error("the JWT expired at {}; get a new one", time::format(*.0))]
-    Expired(LogTime),
+    Expired(UnixMillis),
     #[error("the JWT is not valid before {} (`nbf`)", time::format(*.0))]
-    NotYetValid(LogTime),
+    NotYetValid(UnixMillis),
 }
 
 impl JwtError {

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
-use engine::{BuyerId, LogTime};
+use engine::{BuyerId, UnixMillis};
 use jsonwebtoken::{Header, decode, decode_header};
 
 use super::cache::TokenCache;
@@ -100,7 +100,7 @@ impl JwtVerifier {
     ///
     /// # Errors
     /// Returns a [`JwtError`] whose message is suitable for the client.
-    pub fn verify(&self, token: &[u8], now: LogTime) -> Result<BuyerId, JwtError> {
+    pub fn verify(&self, token: &[u8], now: UnixMillis) -> Result<BuyerId, JwtError> {
         let state = Arc::clone(&self.0.state.read().unwrap_or_else(PoisonError::into_inner));
         let digest = state.cache.digest(token);
         let claims = match state.cache.get(digest) {

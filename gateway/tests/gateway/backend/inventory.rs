@@ -8,8 +8,8 @@ use engine::lane::{LaneTransfer, SyncLane};
 use engine::lanes::{lane_shard, merge_lane_views};
 use engine::view::ProductView;
 use engine::{
-    BuyerId, Command, Event, IdempotencyFingerprint, LogTime, Outcome, ProductFilter, ProductId, Proposal,
-    Query, Refusal, ShardId, ShardResponse,
+    BuyerId, Command, Event, IdempotencyFingerprint, Outcome, ProductFilter, ProductId, Proposal, Query,
+    Refusal, ShardId, ShardResponse, UnixMillis,
 };
 use futures_util::future::join_all;
 use gateway::backend_api::{
@@ -207,7 +207,7 @@ impl FakeBackend {
         let newest = journal.last().expect("an event").clone();
         journal.extend((1..=count).map(|offset| Event {
             sequence: newest.sequence + offset,
-            occurred_at: LogTime(newest.occurred_at.0 + offset * 1_000),
+            occurred_at: UnixMillis(newest.occurred_at.0 + offset * 1_000),
             ..newest.clone()
         }));
     }
@@ -235,7 +235,7 @@ impl FakeBackend {
         self.state().last_command = Some(command.clone());
         let key_fingerprint =
             idempotency_scope.map(|scope| IdempotencyFingerprint::new(&SHARD_SECRET, &scope, &command));
-        let proposal = Proposal { command, key_fingerprint, not_after: LogTime::NEVER };
+        let proposal = Proposal { command, key_fingerprint, not_after: UnixMillis::NEVER };
         let outcome = self.apply(shard, vec![proposal]).pop().expect("one outcome per proposal");
         let (done, replayed) = match outcome {
             Outcome::Done(done) => (done, false),

@@ -15,11 +15,11 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 pub(crate) use cluster_admin::LARGE_SNAPSHOT;
-use engine::command::{ActivateRules, InitShard};
+use engine::command::{InitShard, UpgradeStateMachine};
 use engine::view::{OrderView, ReservationView};
 use engine::{
-    Batch, BuyerId, Command, Event, EventPayload, LogTime, MAX_RULES_VERSION, OrderId, Outcome, Proposal,
-    ReservationId, Shard, ShardId,
+    Batch, BuyerId, Command, Event, EventPayload, MAX_STATE_MACHINE_VERSION, OrderId, Outcome, Proposal,
+    ReservationId, Shard, ShardId, UnixMillis,
 };
 pub(crate) use fault::{Fault, RequestGate};
 use gateway::backend_api::ReplayFrom;
@@ -87,7 +87,7 @@ impl FakeBackend {
             let init = [
                 Command::InitShard(InitShard { secret: SHARD_SECRET }),
                 subscribe,
-                Command::ActivateRules(ActivateRules { version: MAX_RULES_VERSION }),
+                Command::UpgradeStateMachine(UpgradeStateMachine { version: MAX_STATE_MACHINE_VERSION }),
             ];
             backend.apply(ShardId(shard), init.into_iter().map(Proposal::new).collect());
         }
@@ -113,8 +113,8 @@ impl FakeBackend {
         self.state.lock().expect("lock is not poisoned")
     }
 
-    pub(crate) fn now(&self) -> LogTime {
-        LogTime(self.state().now_ms)
+    pub(crate) fn now(&self) -> UnixMillis {
+        UnixMillis(self.state().now_ms)
     }
 
     /// Advances the manual clock, and applies an empty batch on all shards so that their deadlines fire.
@@ -151,11 +151,11 @@ impl FakeBackend {
     pub(crate) fn apply(&self, shard: ShardId, proposals: Vec<Proposal>) -> Vec<Outcome> {
         let (mut outcomes, mut events) = (Vec::new(), Vec::new());
         let mut state = self.state();
-        let now = LogTime(state.now_ms);
+        let now = UnixMillis(state.now_ms);
         let index = usize::from(shard.0);
         let shard = &mut state.shards[index];
         shard.apply(
-            &Batch { now, rules_version: shard.rules_version(), proposals },
+            &Batch { now, state_machine_version: shard.state_machine_version(), proposals },
             &mut outcomes,
             &mut events,
         );

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use engine::view::AlarmCounts;
-use engine::{GroupId, LogTime};
+use engine::{GroupId, UnixMillis};
 use futures_util::future::BoxFuture;
 use gateway::backend_api::{AttemptCounts, ClusterAttemptCounts, LiveStats, SaleTotals, StatsSource};
 
@@ -20,9 +20,9 @@ impl StatsSource for FakeBackend {
             views.iter().filter(|view| in_group(&view.group)).for_each(|view| sale.add_waiting_lists(view));
         }
         let outcomes = [("granted".to_owned(), 2)].into();
-        let counts = AttemptCounts { started_at: LogTime(1_000), outcomes, latency_buckets: vec![2, 0] };
+        let counts = AttemptCounts { started_at: UnixMillis(1_000), outcomes, latency_buckets: vec![2, 0] };
         let attempts =
-            ClusterAttemptCounts { read_at: LogTime(2_000), nodes: [(1, Some(counts)), (2, None)].into() };
+            ClusterAttemptCounts { read_at: UnixMillis(2_000), nodes: [(1, Some(counts)), (2, None)].into() };
         let stats = (group.is_none() || sale.product_count > 0).then(|| LiveStats {
             responding_node: 1,
             attempts: Arc::new(attempts),

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use engine::waiting_lists::{BeaconRound, DrawPhase, DrawView, WaitingListCommand, WaitingListTask};
-use engine::{Command, LogTime, Proposal, Query, Refusal, ShardId, ShardResponse};
+use engine::{Command, Proposal, Query, Refusal, ShardId, ShardResponse, UnixMillis};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
 use gateway::backend_api::{BeaconError, WaitingListBackend};
@@ -57,9 +57,9 @@ impl WaitingListBackend for FakeBackend {
     }
 
     /// Round `n` is due `n` seconds after the Unix epoch.
-    fn beacon_round(&self, time: LogTime) -> BeaconRound {
+    fn beacon_round(&self, time: UnixMillis) -> BeaconRound {
         let round = time.0.div_ceil(1_000);
-        BeaconRound { chain_hash: BEACON_CHAIN, round, due_at: LogTime(round * 1_000) }
+        BeaconRound { chain_hash: BEACON_CHAIN, round, due_at: UnixMillis(round * 1_000) }
     }
 
     fn is_default_beacon(&self) -> bool {

@@ -53,7 +53,8 @@ impl Cluster {
         }
         wait_until("the founders serve and the rules are active", async || {
             let is_ready = |slot: &ReplicaSlot| {
-                slot.is_serving() && slot.stats.active_rules_version() == engine::MAX_RULES_VERSION
+                slot.is_serving()
+                    && slot.stats.active_state_machine_version() == engine::MAX_STATE_MACHINE_VERSION
             };
             (1..=replicas).all(|node| is_ready(cluster.slot(node.into())))
         })

@@ -1,6 +1,6 @@
 //! Authorization scenarios: wait for the rate limiter's permit, then create, confirm and poll the intent.
 
-use engine::LogTime;
+use engine::UnixMillis;
 use engine::types::saga::{PaymentTaskStep, ProviderResult};
 use serde_json::json;
 
@@ -77,7 +77,7 @@ fn confirm_and_poll_statuses_map_to_results() {
         (
             "requires_capture",
             with_charge,
-            ProviderResult::Authorized { capture_before: Some(LogTime(1_764_000_000_000)) },
+            ProviderResult::Authorized { capture_before: Some(UnixMillis(1_764_000_000_000)) },
         ),
         (
             "requires_capture",
@@ -241,9 +241,9 @@ fn intent_is_read_once_more_at_the_deadline() {
 #[test]
 fn read_that_started_before_the_deadline_is_repeated() {
     let mut harness =
-        SagaCoreHarness::with_task(task_at_step(poll_step()), LogTime(AUTHORIZATION_DEADLINE.0 - 1));
+        SagaCoreHarness::with_task(task_at_step(poll_step()), UnixMillis(AUTHORIZATION_DEADLINE.0 - 1));
     harness.expect_call();
-    harness.now = LogTime(AUTHORIZATION_DEADLINE.0 + 500);
+    harness.now = UnixMillis(AUTHORIZATION_DEADLINE.0 + 500);
     harness.complete_call(intent_outcome("processing"));
     assert_eq!(harness.take_results(), [ProviderResult::Processing]);
     assert_eq!(harness.advance_to_timer().0, 0);
@@ -287,7 +287,7 @@ fn refusal_is_blamed_on_the_buyer_only_for_the_buyers_input() {
 #[test]
 fn attempt_is_rejected_when_idempotency_key_may_have_expired() {
     let mut harness =
-        SagaCoreHarness::with_task(task_at_step(create_step()), LogTime(START_TIME.0 + 23 * 3_600_000));
+        SagaCoreHarness::with_task(task_at_step(create_step()), UnixMillis(START_TIME.0 + 23 * 3_600_000));
     assert_eq!(harness.take_results(), [ProviderResult::Rejected(decline_code("try_too_old"))]);
 }
 

@@ -2,7 +2,7 @@
 //! most one unrefunded charge.
 
 use engine::types::saga::PaymentTaskStep;
-use engine::{LogTime, ShardId};
+use engine::{ShardId, UnixMillis};
 
 use super::fake_provider::{FakeProvider, Fault};
 use super::fixtures::{SHARD, START_TIME, intent_id, reservation_id, saga_tasks};
@@ -20,7 +20,7 @@ struct CrashScenario {
     model: ReservationModel,
     provider: FakeProvider,
     leaders: Vec<(SagaCore, Vec<SagaAction>)>,
-    now: LogTime,
+    now: UnixMillis,
     trace: Vec<String>,
 }
 

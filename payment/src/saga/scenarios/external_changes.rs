@@ -2,7 +2,7 @@
 //!
 //! A sync reads an order's captured amount, refunds and disputes from the provider.
 
-use engine::LogTime;
+use engine::UnixMillis;
 use engine::saga::{ObservedPayment, PaymentTask, PaymentTaskStep, ProviderResult};
 use engine::view::RefundStatus;
 use serde_json::{Value, json};
@@ -89,7 +89,10 @@ fn sync_reports_all_pages_of_refunds_oldest_first_and_the_disputes() {
             (3, RefundStatus::Pending, None)
         ]
     );
-    assert_eq!((&*disputes[0].status, disputes[0].evidence_due_by), ("needs_response", Some(LogTime(7_000))));
+    assert_eq!(
+        (&*disputes[0].status, disputes[0].evidence_due_by),
+        ("needs_response", Some(UnixMillis(7_000)))
+    );
 }
 
 #[test]

@@ -4,15 +4,15 @@ use engine::types::saga::{PaymentTask, PaymentTaskStep, ProviderResult, SagaTask
 use engine::types::text::{
     AccountName, DeclineCode, IntentId, NextAction, PaymentMethod, ProviderRefundId, ReturnUrl,
 };
-use engine::{BuyerId, LogTime, Money, OrderId, ProductId, RefundId, ReservationId, ShardId};
+use engine::{BuyerId, Money, OrderId, ProductId, RefundId, ReservationId, ShardId, UnixMillis};
 use serde_json::{Value, json};
 
 use crate::client::{CallOutcome, Decline, ErrorCode, ProviderObject, RefusedRequest, RetryReason};
 
 pub(super) const SHARD: ShardId = ShardId(3);
-pub(super) const START_TIME: LogTime = LogTime(1_763_856_000_000);
+pub(super) const START_TIME: UnixMillis = UnixMillis(1_763_856_000_000);
 /// Authorization deadline.
-pub(super) const AUTHORIZATION_DEADLINE: LogTime = LogTime(START_TIME.0 + 120_000);
+pub(super) const AUTHORIZATION_DEADLINE: UnixMillis = UnixMillis(START_TIME.0 + 120_000);
 pub(super) const PRICE: u64 = 99_900;
 
 pub(super) fn reservation_id() -> ReservationId {
@@ -68,7 +68,7 @@ pub(super) fn task_at_step(step: PaymentTaskStep) -> PaymentTask {
         buyer: BuyerId::new("b-1").expect("an id"),
         price: Money { amount: PRICE, currency: "usd".parse().expect("a currency") },
         step_started_at: START_TIME,
-        deadline: if has_deadline { AUTHORIZATION_DEADLINE } else { LogTime::NEVER },
+        deadline: if has_deadline { AUTHORIZATION_DEADLINE } else { UnixMillis::NEVER },
         pending_event: None,
         intent_options: None,
         step,

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use engine::types::saga::{PaymentTask, PaymentTaskReport, PaymentTaskStep, ProviderResult};
-use engine::{LogDuration, LogTime};
+use engine::{DurationMillis, UnixMillis};
 use serde_json::Value;
 
 use super::fixtures::{SHARD, START_TIME, refund_page_outcome, saga_tasks, task_at_step};
@@ -13,7 +13,7 @@ use crate::saga::{AlarmCause, ReportError, ReportStatus, RetryPolicy};
 
 pub(super) struct SagaCoreHarness {
     pub(super) core: SagaCore,
-    pub(super) now: LogTime,
+    pub(super) now: UnixMillis,
     actions: VecDeque<SagaAction>,
     pub(super) alarms: Vec<AlarmCause>,
     /// Number of alarms that were marked as repeats.
@@ -28,7 +28,7 @@ impl SagaCoreHarness {
         SagaCoreHarness::with_task(task_at_step(step), START_TIME)
     }
 
-    pub(super) fn with_task(task: PaymentTask, now: LogTime) -> SagaCoreHarness {
+    pub(super) fn with_task(task: PaymentTask, now: UnixMillis) -> SagaCoreHarness {
         let core = SagaCore::new(RetryPolicy::default(), 42);
         let mut harness = SagaCoreHarness {
             core,
@@ -137,7 +137,7 @@ impl SagaCoreHarness {
     }
 
     /// Advances the clock to the next timer and returns the elapsed time.
-    pub(super) fn advance_to_timer(&mut self) -> LogDuration {
+    pub(super) fn advance_to_timer(&mut self) -> DurationMillis {
         assert!(self.next_action().is_none(), "no action is pending before the timer");
         let wake_at = self.core.wake_at(SHARD).expect("a timer is set");
         let elapsed = wake_at.since(self.now);

@@ -2,15 +2,15 @@
 //! the webhook event may be lost.
 
 use engine::types::saga::{PaymentTask, ProviderResult};
-use engine::{LogDuration, LogTime};
+use engine::{DurationMillis, UnixMillis};
 
 use super::fixtures::*;
 use super::harness::SagaCoreHarness;
 use crate::client::Endpoint;
 use crate::saga::AlarmCause;
 
-const DAY: LogDuration = LogDuration::from_secs(24 * 3_600);
-const RECHECK_PERIOD: LogDuration = LogDuration::from_secs(30 * 24 * 3_600);
+const DAY: DurationMillis = DurationMillis::from_secs(24 * 3_600);
+const RECHECK_PERIOD: DurationMillis = DurationMillis::from_secs(30 * 24 * 3_600);
 
 fn recheck_harness(is_operator_refund: bool) -> SagaCoreHarness {
     let step = recheck_step(is_operator_refund.then(refund_id));
@@ -58,10 +58,10 @@ fn failed_poll_is_retried_within_seconds() {
     let mut harness = recheck_harness(true);
     harness.advance_to_timer();
     harness.respond_to_call(Endpoint::GetRefund, timed_out_outcome());
-    assert!(harness.advance_to_timer() < LogDuration::from_secs(1));
+    assert!(harness.advance_to_timer() < DurationMillis::from_secs(1));
     harness.respond_to_call(Endpoint::GetRefund, refused_outcome("resource_missing"));
     assert!(
-        harness.advance_to_timer() < LogDuration::from_secs(2),
+        harness.advance_to_timer() < DurationMillis::from_secs(2),
         "the API key may be wrong, so the refusal says nothing about the refund"
     );
 }
@@ -80,7 +80,7 @@ fn rechecks_spread_over_a_day_and_are_counted_separately() {
     assert!(harness.is_idle());
     assert_eq!((harness.core.task_count(), harness.core.recheck_count()), (0, 1_000));
     let by_hour = (1..=24).map(|hour| {
-        harness.core.on_timer(LogTime(START_TIME.0 + hour * 3_600_000), SHARD);
+        harness.core.on_timer(UnixMillis(START_TIME.0 + hour * 3_600_000), SHARD);
         std::iter::from_fn(|| harness.next_action()).count()
     });
     let by_hour: Vec<_> = by_hour.collect();

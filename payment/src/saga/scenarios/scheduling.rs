@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use engine::types::saga::{PaymentTask, ProviderResult};
-use engine::{LogDuration, LogTime};
+use engine::{DurationMillis, UnixMillis};
 use serde_json::json;
 
 use super::fixtures::*;
@@ -15,14 +15,14 @@ use crate::saga::{ReportError, ReportStatus};
 #[test]
 fn cancel_retries_indefinitely_with_capped_backoff() {
     let mut harness = SagaCoreHarness::with_step(cancel_step());
-    let mut longest_wait = LogDuration(0);
+    let mut longest_wait = DurationMillis(0);
     for failures in 0..200_u32 {
         harness.respond_to_call(Endpoint::CancelIntent, timed_out_outcome());
         let max_wait_ms = 500_u64.saturating_mul(1 << failures.min(20)).min(60_000);
         let waited = harness.advance_to_timer();
         assert!((max_wait_ms / 2..=max_wait_ms).contains(&waited.0), "{waited:?} after {failures} failures");
         longest_wait = longest_wait.max(waited);
-        if harness.now >= LogTime(START_TIME.0 + 3_600_000) {
+        if harness.now >= UnixMillis(START_TIME.0 + 3_600_000) {
             break;
         }
     }
@@ -39,7 +39,7 @@ fn retry_after_is_honoured() {
         Endpoint::ConfirmIntent,
         CallOutcome::Retry(Retry { after, reason: RetryReason::ServerError(503) }),
     );
-    assert_eq!(harness.advance_to_timer(), LogDuration(30_000));
+    assert_eq!(harness.advance_to_timer(), DurationMillis(30_000));
 }
 
 #[test]

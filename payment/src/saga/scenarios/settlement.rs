@@ -1,7 +1,7 @@
 //! Scenarios after authorization: capture, cancel, refund, and compensate (refund a charge that has no
 //! order).
 
-use engine::LogTime;
+use engine::UnixMillis;
 use engine::types::saga::ProviderResult;
 use serde_json::json;
 
@@ -114,7 +114,7 @@ fn cancel_of_processing_intent_is_retried() {
 #[test]
 fn missing_object_raises_alarm_without_report() {
     for step in [capture_step(), cancel_step()] {
-        let mut harness = SagaCoreHarness::with_task(task_at_step(step), LogTime(START_TIME.0 + DAY_MS));
+        let mut harness = SagaCoreHarness::with_task(task_at_step(step), UnixMillis(START_TIME.0 + DAY_MS));
         harness.respond_to_call(Endpoint::GetIntent, refused_outcome("resource_missing"));
         assert!(harness.is_idle());
         assert_eq!(harness.alarms, [AlarmCause::Refused("resource_missing".to_owned())]);
@@ -130,7 +130,7 @@ fn missing_object_raises_alarm_without_report() {
 #[test]
 fn fetches_before_every_write_after_23_hours() {
     let mut harness =
-        SagaCoreHarness::with_task(task_at_step(capture_step()), LogTime(START_TIME.0 + DAY_MS));
+        SagaCoreHarness::with_task(task_at_step(capture_step()), UnixMillis(START_TIME.0 + DAY_MS));
     harness.respond_to_call(Endpoint::GetIntent, intent_outcome("requires_capture"));
     harness.respond_to_call(Endpoint::CaptureIntent, timed_out_outcome());
     harness.advance_to_timer();
@@ -138,7 +138,7 @@ fn fetches_before_every_write_after_23_hours() {
     assert_eq!(harness.take_results(), [ProviderResult::Captured]);
 
     let mut harness =
-        SagaCoreHarness::with_task(task_at_step(refund_step(None)), LogTime(START_TIME.0 + DAY_MS));
+        SagaCoreHarness::with_task(task_at_step(refund_step(None)), UnixMillis(START_TIME.0 + DAY_MS));
     harness.respond_with_refunds(&[]);
     harness.respond_to_call(Endpoint::CreateRefund, timed_out_outcome());
     harness.advance_to_timer();

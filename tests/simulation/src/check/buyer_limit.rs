@@ -66,7 +66,7 @@ impl BuyerLimitCheck {
 
 #[cfg(test)]
 mod tests {
-    use engine::LogTime;
+    use engine::UnixMillis;
     use engine::view::ReservationView;
 
     use super::*;
@@ -86,7 +86,7 @@ mod tests {
             lane: Default::default(),
             status: engine::ProductStatus::Open,
             stock: engine::Stock { total: 9, available: 5, held: 4, sold: 0, version: 1 },
-            created_at: LogTime(1),
+            created_at: UnixMillis(1),
         };
         let mut check = BuyerLimitCheck::default();
         let mut violations = |index, number, status, quantity| {

@@ -14,7 +14,6 @@ use node::shard::request::LeaderRequest;
 use raft::members::Members;
 use raft::types::LogId;
 
-use super::access::AccessCheck;
 use super::delivery::DeliveryCheck;
 use super::expiry::ExpiryCheck;
 use super::fairness::FairnessCheck;
@@ -23,6 +22,7 @@ use super::lanes::LaneCheck;
 use super::membership::MembershipCheck;
 use super::payments::PaymentCheck;
 use super::reference::ReferenceShard;
+use super::waiting_lists::WaitingListCheck;
 use super::{coverage, edits};
 use crate::clock::SimClock;
 use crate::receiver::{Delivery, ReceiverPlan};
@@ -145,15 +145,18 @@ impl InvariantChecker {
 
     /// Enables the checks of queues, waitlists and draws (lotteries). Must be called before any log entry is
     /// applied.
-    pub(crate) fn enable_access_checks(&mut self, beacon: &LocalBeacon) {
+    pub(crate) fn enable_waiting_list_checks(&mut self, beacon: &LocalBeacon) {
         for (shard, reference) in &mut self.reference_shards {
-            reference.access_check = Some(AccessCheck::new(*shard, beacon.clone()));
+            reference.waiting_list_check = Some(WaitingListCheck::new(*shard, beacon.clone()));
         }
     }
 
     /// Returns whether every draw is over, and no queue or waitlist has anything more to do.
-    pub(crate) fn are_access_lists_idle(&self) -> bool {
-        self.reference_shards.values().flat_map(|reference| &reference.access_check).all(AccessCheck::is_idle)
+    pub(crate) fn are_waiting_lists_idle(&self) -> bool {
+        self.reference_shards
+            .values()
+            .flat_map(|reference| &reference.waiting_list_check)
+            .all(WaitingListCheck::is_idle)
     }
 
     /// Allows the journals to drop the events that the receiver has acknowledged.
@@ -236,7 +239,7 @@ impl InvariantChecker {
                 self.lanes.record_terms(reference.state());
                 let delivery = self.delivery.get_mut(&shard).expect("every shard has a delivery check");
                 violations.extend(delivery.on_entry(reference));
-                let access = reference.access_check.as_mut().zip(batch);
+                let access = reference.waiting_list_check.as_mut().zip(batch);
                 match access.map(|(access, batch)| access.on_batch(log_id.index, batch)).transpose() {
                     Ok(counters) => {
                         counters.into_iter().flatten().for_each(|name| self.timeline.increment(name))

@@ -12,7 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine::view::{PaymentError, ReservationStatus, ReservationView};
-use engine::{Event, EventPayload, LogTime, ReservationId, ShardId};
+use engine::{Event, EventPayload, ReservationId, ShardId, UnixMillis};
 
 /// Maximum lateness in a healthy cluster, in addition to 0.1% of the hold's duration.
 const LATENESS_MAX_MS: u64 = 1_000;
@@ -39,7 +39,7 @@ pub(crate) struct ExpiryCheck {
     paying_reservations: BTreeSet<ReservationId>,
     /// When each hold was last created, edited or resumed after a failed payment, and its deadline since
     /// then.
-    last_held: BTreeMap<ReservationId, (u64, LogTime)>,
+    last_held: BTreeMap<ReservationId, (u64, UnixMillis)>,
     /// When the buyer finished 3-D Secure, by reservation and payment attempt.
     authenticated_at: BTreeMap<(ReservationId, u8), u64>,
     /// The payment attempts whose timeout has been checked.
@@ -118,7 +118,12 @@ impl ExpiryCheck {
 
     /// Checks the first event that shows a payment attempt as timed out. `time` is the event's time on the
     /// shard's replicated clock.
-    fn check_payment_timeout(&mut self, now: u64, time: LogTime, view: &ReservationView) -> Option<String> {
+    fn check_payment_timeout(
+        &mut self,
+        now: u64,
+        time: UnixMillis,
+        view: &ReservationView,
+    ) -> Option<String> {
         let payment =
             view.payment.as_ref().filter(|payment| payment.error == Some(PaymentError::TimedOut))?;
         let (id, attempt) = (view.id, payment.attempt);
@@ -175,7 +180,7 @@ mod tests {
             let mut check = expiry_check_with_hold(&hold);
             check.violations(
                 100,
-                &[reservation_event(100, ReservationView { expires_at: LogTime(deadline), ..hold })],
+                &[reservation_event(100, ReservationView { expires_at: UnixMillis(deadline), ..hold })],
             );
             check
                 .violations(now, &[reservation_event(now, sample_reservation(1, ReservationStatus::Expired))])
@@ -210,7 +215,7 @@ mod tests {
                 status: PaymentStatus::Cancelling,
                 attempt: 1,
                 amount: Extension(Some(100)),
-                pay_by: LogTime(10_000),
+                pay_by: UnixMillis(10_000),
                 next_action: None,
                 error: Some(PaymentError::TimedOut),
             };

@@ -1,7 +1,7 @@
 //! Sample views and events for the tests of the checks.
 
 use engine::view::{ReservationStatus, ReservationView};
-use engine::{Event, EventPayload, LogTime, ReservationId, ShardId};
+use engine::{Event, EventPayload, ReservationId, ShardId, UnixMillis};
 
 use crate::clients::unit_price;
 
@@ -17,8 +17,8 @@ pub(super) fn sample_reservation(number: u64, status: ReservationStatus) -> Rese
         metadata: Default::default(),
         reference: None,
         status,
-        created_at: LogTime(0),
-        expires_at: LogTime(5_000),
+        created_at: UnixMillis(0),
+        expires_at: UnixMillis(5_000),
         order: None,
         pay_by: None,
         payment: None,
@@ -26,5 +26,5 @@ pub(super) fn sample_reservation(number: u64, status: ReservationStatus) -> Rese
 }
 
 pub(super) fn reservation_event(time: u64, view: ReservationView) -> Event {
-    Event { sequence: 1, occurred_at: LogTime(time), payload: EventPayload::Reservation(Box::new(view)) }
+    Event { sequence: 1, occurred_at: UnixMillis(time), payload: EventPayload::Reservation(Box::new(view)) }
 }

@@ -89,7 +89,7 @@ fn linearization_index(
     to: u64,
 ) -> Result<Option<u64>, String> {
     let access =
-        reference.access_check.as_ref().and_then(|access| access.history.first_match(record, from, to));
+        reference.waiting_list_check.as_ref().and_then(|access| access.history.first_match(record, from, to));
     let matching_index = match access.map_or_else(|| observation(reference, record), Observation::Access) {
         Observation::Access(index) => index,
         Observation::Unchecked => return Ok(None),
@@ -205,14 +205,14 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
         },
         ShardOp::Query(Query::EventSequence | Query::ArchiveGeneration | Query::CanErase(_)) => None,
         ShardOp::Query(Query::Lane(_) | Query::LaneTerms(_)) => None,
-        ShardOp::Query(Query::NodeRegister | Query::WaitingLists(_) | Query::Entry(..)) => None,
+        ShardOp::Query(Query::CasRegister | Query::WaitingLists(_) | Query::Entry(..)) => None,
     }
 }
 
 #[cfg(test)]
 mod tests {
     use engine::command::{Cancel, InitShard};
-    use engine::{Batch, CommandResult, INITIAL_RULES_VERSION, LogTime, OrderId, Proposal};
+    use engine::{Batch, CommandResult, INITIAL_STATE_MACHINE_VERSION, OrderId, Proposal, UnixMillis};
     use node::shard::request::LeaderTerm;
     use raft::types::{LeaderId, LogId};
 
@@ -256,8 +256,8 @@ mod tests {
         for (index, command) in (1..).zip(commands) {
             let log_id = LogId::new(LeaderId::from(LeaderTerm { term: 1, node: 1 }), index);
             let batch = Batch {
-                now: LogTime(index),
-                rules_version: INITIAL_RULES_VERSION,
+                now: UnixMillis(index),
+                state_machine_version: INITIAL_STATE_MACHINE_VERSION,
                 proposals: vec![Proposal::new(command)],
             };
             let Ok(Some(effects)) = reference.on_applied(index, log_id, Some(&batch)) else {

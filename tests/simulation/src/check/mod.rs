@@ -2,7 +2,6 @@
 //!
 //! Each violation names its invariant, with the id under which `docs/reliability.md` lists it.
 
-mod access;
 mod buyer_limit;
 mod checker;
 mod coverage;
@@ -24,6 +23,7 @@ mod payments;
 mod reference;
 mod restock;
 mod value_history;
+mod waiting_lists;
 mod write_id;
 
 pub(crate) use checker::InvariantChecker;

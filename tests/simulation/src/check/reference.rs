@@ -8,10 +8,10 @@ use engine::{
 };
 use raft::types::{LeaderId, LogId};
 
-use super::access::AccessCheck;
 use super::buyer_limit::BuyerLimitCheck;
 use super::orders::{OrderHistory, redact};
 use super::value_history::ValueHistory;
+use super::waiting_lists::WaitingListCheck;
 use super::write_id::{WriteId, reserve_of_command};
 
 /// A log entry as it was first applied by any replica.
@@ -52,7 +52,7 @@ pub(crate) struct ReferenceShard {
     pub(crate) erasure_indexes: BTreeMap<BuyerId, u64>,
     order_history: Option<OrderHistory>,
     /// The checker for queues, waitlists and draws (lotteries). Set only in the runs that have them.
-    pub(super) access_check: Option<AccessCheck>,
+    pub(super) waiting_list_check: Option<WaitingListCheck>,
 }
 
 /// The effects of a newly applied entry.
@@ -79,7 +79,7 @@ impl ReferenceShard {
             events: Vec::new(),
             erasure_indexes: BTreeMap::new(),
             order_history: None,
-            access_check: None,
+            waiting_list_check: None,
         }
     }
 

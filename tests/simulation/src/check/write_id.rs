@@ -3,7 +3,7 @@
 use engine::command::Reserve;
 use engine::view::ReservationView;
 use engine::{
-    AdjustmentId, Command, CommandSuccess, LogTime, RefundId, ReservationId, ReturnId, ShardResponse,
+    AdjustmentId, Command, CommandSuccess, RefundId, ReservationId, ReturnId, ShardResponse, UnixMillis,
 };
 use node::shard::request::ShardOp;
 
@@ -17,7 +17,7 @@ pub(crate) enum WriteId {
     PaymentStarted(ReservationId, u8),
     PaymentAbandoned(ReservationId, u8),
     /// An edit, identified by the resulting total and deadline.
-    Edited(ReservationId, u64, LogTime),
+    Edited(ReservationId, u64, UnixMillis),
     Refunded(RefundId),
     Returned(ReturnId),
     Adjusted(AdjustmentId),

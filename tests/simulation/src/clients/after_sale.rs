@@ -30,7 +30,7 @@ impl FinishedSale {
 
 /// Archives every product, some of them later than others.
 pub(super) async fn archive_products(client: SimClient) {
-    let access_products = client.env.access_sales.iter().flat_map(|sale| &sale.products);
+    let access_products = client.env.waiting_list_sales.iter().flat_map(|sale| &sale.products);
     let lane_products = client.env.lane_sales.iter().map(|sale| &sale.product);
     for product in client.env.catalog.products.iter().chain(access_products).chain(lane_products) {
         let command = Command::ArchiveProduct(product.id.clone());

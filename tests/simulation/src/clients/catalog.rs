@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::ops::RangeInclusive;
 
 use engine::command::PutProduct;
-use engine::{LogDuration, LogTime, Money, PaymentMode, ProductId, SaleTerms, ShardId};
+use engine::{DurationMillis, Money, PaymentMode, ProductId, SaleTerms, ShardId, UnixMillis};
 
 use crate::rng::SimRng;
 
@@ -51,8 +51,8 @@ pub(super) fn random_product(id: &str, rng: &SimRng, shards: u16, has_provider: 
         stock,
         max_per_buyer: u32::try_from(rng.in_range(2..=6)).expect("the limit fits in u32"),
         max_per_buyer_in_group: None,
-        hold_duration: LogDuration::from_secs(rng.in_range(HOLD_SECONDS)),
-        opens_at: LogTime(0),
+        hold_duration: DurationMillis::from_secs(rng.in_range(HOLD_SECONDS)),
+        opens_at: UnixMillis(0),
         closes_at: None,
         payment_mode: random_payment_mode(rng, has_provider),
         lane_count: 1,

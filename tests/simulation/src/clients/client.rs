@@ -18,9 +18,9 @@ use node::shard::request::ShardOp;
 use payment::webhook::VerifiedEvent;
 use tokio::time::{Instant, sleep};
 
-use super::access::AccessSale;
 use super::catalog::SimCatalog;
 use super::lanes::LaneSale;
+use super::waiting_lists::WaitingListSale;
 use crate::check::{InvariantChecker, OpHistory};
 use crate::clock::SimClock;
 use crate::cluster_layout::ClusterLayout;
@@ -47,7 +47,7 @@ pub(crate) struct ClientEnv {
     pub(crate) timeline: Rc<RunTimeline>,
     pub(crate) catalog: SimCatalog,
     /// Empty in the runs without queues, waitlists and draws.
-    pub(crate) access_sales: Vec<Rc<AccessSale>>,
+    pub(crate) waiting_list_sales: Vec<Rc<WaitingListSale>>,
     /// Empty in the runs without lanes.
     pub(crate) lane_sales: Vec<Rc<LaneSale>>,
     pub(crate) layout: Rc<RefCell<ClusterLayout>>,

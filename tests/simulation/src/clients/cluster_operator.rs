@@ -5,7 +5,7 @@ use std::cell::RefMut;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use engine::{MAX_RULES_VERSION, ShardId};
+use engine::{MAX_STATE_MACHINE_VERSION, ShardId};
 use node::{ClusterChange, NodeReplacement};
 
 use super::client::SimClient;
@@ -178,7 +178,7 @@ impl ClusterOperator {
             .checker
             .borrow()
             .reference_shards()
-            .all(|(_, shard)| shard.state().rules_version() == MAX_RULES_VERSION);
+            .all(|(_, shard)| shard.state().state_machine_version() == MAX_STATE_MACHINE_VERSION);
         if self.may_reduce_redundancy
             && is_active
             && layout.replicas >= 3

@@ -1,7 +1,9 @@
 //! Edits a hold's quantity, charges and deadline, as the shop or as the buyer.
 
 use engine::view::ReservationView;
-use engine::{AmountLimits, ChargeKind, ChargeLine, Command, EditReservation, IdempotencyScope, LogDuration};
+use engine::{
+    AmountLimits, ChargeKind, ChargeLine, Command, DurationMillis, EditReservation, IdempotencyScope,
+};
 
 use super::catalog::HOLD_SECONDS;
 use super::client::{SimClient, into_reservation};
@@ -34,7 +36,7 @@ pub(super) async fn edit_hold(client: &SimClient, hold: &ReservationView) -> Res
 fn random_edit(rng: &SimRng, hold: &ReservationView) -> EditReservation {
     let is_from_buyer = rng.percent_chance(25);
     let sets_shop_field = || !is_from_buyer && rng.percent_chance(50);
-    let duration = || LogDuration(rng.in_range(500..=HOLD_SECONDS.end() * 1_000));
+    let duration = || DurationMillis(rng.in_range(500..=HOLD_SECONDS.end() * 1_000));
     EditReservation {
         reservation: hold.id,
         buyer: is_from_buyer.then(|| hold.buyer.clone()),

@@ -1,7 +1,6 @@
 //! Simulated clients: buyers, operators, support staff, a user of the provider's dashboard, and the sender
 //! of the provider's webhooks.
 
-mod access;
 mod after_sale;
 mod buyer;
 mod catalog;
@@ -13,18 +12,19 @@ mod lanes;
 mod operator;
 mod payer;
 mod support;
+mod waiting_lists;
 mod webhook_sender;
 
 use std::cell::Cell;
 use std::rc::Rc;
 
-pub(crate) use access::AccessSale;
 pub(crate) use after_sale::FinishedSale;
 pub(crate) use catalog::{SimCatalog, unit_price};
 pub(crate) use client::ClientEnv;
 use client::SimClient;
 use engine::ShardId;
 pub(crate) use lanes::LaneSale;
+pub(crate) use waiting_lists::WaitingListSale;
 use webhook_sender::WebhookSender;
 
 use crate::rng::SimRng;
@@ -62,10 +62,12 @@ impl ClientDriver {
             driver.webhooks = Some(webhooks);
             driver.spawn("dashboard", |client| dashboard::run(client, provider));
         }
-        for sale in &driver.env.access_sales {
-            driver.spawn("access operator", |client| access::operator::run(client, Rc::clone(sale)));
-            for number in 0..access::BUYERS_PER_SALE {
-                driver.spawn("access buyer", |client| access::buyer::run(client, Rc::clone(sale), number));
+        for sale in &driver.env.waiting_list_sales {
+            driver.spawn("access operator", |client| waiting_lists::operator::run(client, Rc::clone(sale)));
+            for number in 0..waiting_lists::BUYERS_PER_SALE {
+                driver.spawn("access buyer", |client| {
+                    waiting_lists::buyer::run(client, Rc::clone(sale), number)
+                });
             }
         }
         for sale in &driver.env.lane_sales {

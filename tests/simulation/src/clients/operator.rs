@@ -4,7 +4,7 @@ use engine::command::{
     AdjustStock, ChangeGroup, ChangeStatus, ChangeStock, GroupChange, SaveProduct, StatusChange, StockChange,
 };
 use engine::{
-    AdjustmentId, Command, CommandResult, IdempotencyScope, LogTime, ProductDetails, Query, ShardResponse,
+    AdjustmentId, Command, CommandResult, IdempotencyScope, ProductDetails, Query, ShardResponse, UnixMillis,
 };
 use node::delivery::ReplayStart;
 use node::shard::request::ShardOp;
@@ -39,7 +39,7 @@ pub(super) async fn replay_events(client: SimClient) {
     while client.may_start_work() {
         client.sleep_random_ms(200, 1_000).await;
         if client.may_start_work() && client.rng.percent_chance(5) {
-            let time = LogTime(client.unix_millis() - client.rng.below(10_000));
+            let time = UnixMillis(client.unix_millis() - client.rng.below(10_000));
             client
                 .request_event_replay(
                     *client.rng.choose(&[ReplayStart::OldestRetained, ReplayStart::Time(time)]),

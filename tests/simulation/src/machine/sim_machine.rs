@@ -123,9 +123,9 @@ impl SimMachine {
             Some(SimProcess::start(host, node_env, &dialer, self.config.clone(), provider, receiver));
     }
 
-    /// Makes the next process support the newest rules (state machine) version.
+    /// Makes the next process support the newest state machine version.
     pub(crate) fn upgrade(&mut self) {
-        self.config.max_rules_version = engine::MAX_RULES_VERSION;
+        self.config.max_state_machine_version = engine::MAX_STATE_MACHINE_VERSION;
     }
 
     /// Advances time by one millisecond.

@@ -24,7 +24,7 @@ const LANES_TIMEOUT_MS: u64 = 10_000;
 /// Time for all holds to end. Exceeds the longest hold plus its allowed lateness.
 const HOLDS_TIMEOUT_MS: u64 = 15_000;
 /// Time for a draw (lottery) to finish, and for every waiting buyer to get a turn and miss it.
-const ACCESS_LISTS_TIMEOUT_MS: u64 = 60_000;
+const WAITING_LISTS_TIMEOUT_MS: u64 = 60_000;
 /// Time for all payments to settle. An abandoned payment expires after two minutes, and the retry backoff of
 /// its cancellation may have grown to a minute.
 const PAYMENTS_TIMEOUT_MS: u64 = 300_000;
@@ -65,9 +65,9 @@ pub(super) fn run(sim: &mut Simulation) {
     }
     run_until(
         sim,
-        ACCESS_LISTS_TIMEOUT_MS,
+        WAITING_LISTS_TIMEOUT_MS,
         "fair access (I16 to I18): a queue or draw did not finish",
-        |sim| sim.checker.borrow().are_access_lists_idle(),
+        |sim| sim.checker.borrow().are_waiting_lists_idle(),
     );
     run_until(sim, HOLDS_TIMEOUT_MS, "final status (I6): holds did not end", |sim| {
         sim.checker.borrow().live_reservations().next().is_none()

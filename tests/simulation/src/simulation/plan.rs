@@ -137,7 +137,7 @@ pub(crate) struct RunPlan {
     pub(crate) shards: u16,
     pub(crate) buyers: u64,
     /// Whether the run also has a queue, a waitlist and a draw (lottery), with buyers of their own.
-    pub(crate) has_access_sales: bool,
+    pub(crate) has_waiting_list_sales: bool,
     /// Duration of the fault injection phase.
     pub(crate) fault_phase_ms: u64,
     pub(crate) faults: Vec<FaultKind>,
@@ -174,7 +174,7 @@ const ARCHIVE_PERCENT: u64 = 25;
 /// Percentage of runs in which acknowledged events expire within seconds.
 const SHORT_RETENTION_PERCENT: u64 = 20;
 /// Percentage of runs with a queue, a waitlist and a draw.
-const ACCESS_SALES_PERCENT: u64 = 30;
+const WAITING_LIST_SALES_PERCENT: u64 = 30;
 /// Percentage of runs that start as a rolling upgrade.
 const UPGRADE_PERCENT: u64 = 15;
 /// The node that is upgraded last in a rolling upgrade.
@@ -235,9 +235,9 @@ impl RunPlan {
                 JournalRetention::default().max_age
             },
             archive_phase,
-            has_access_sales: rng.percent_chance(ACCESS_SALES_PERCENT),
+            has_waiting_list_sales: rng.percent_chance(WAITING_LIST_SALES_PERCENT),
         };
-        if plan.has_access_sales {
+        if plan.has_waiting_list_sales {
             // Keeps the total number of buyers, and so the cost of the run, about the same.
             plan.buyers /= 2;
         }
@@ -304,7 +304,11 @@ impl RunPlan {
                 ..JournalRetention::default()
             },
             archive_after: self.archive_phase.map(|_| Duration::ZERO),
-            max_rules_version: if is_old { engine::INITIAL_RULES_VERSION } else { engine::MAX_RULES_VERSION },
+            max_state_machine_version: if is_old {
+                engine::INITIAL_STATE_MACHINE_VERSION
+            } else {
+                engine::MAX_STATE_MACHINE_VERSION
+            },
         }
     }
 }

@@ -11,7 +11,7 @@ use super::plan::RunPlan;
 use super::scale_plan::{RunFocus, ScalePlan};
 use crate::beacon::SimBeacon;
 use crate::check::{InvariantChecker, OpHistory, duplicate_charges};
-use crate::clients::{AccessSale, ClientDriver, ClientEnv, LaneSale, SimCatalog};
+use crate::clients::{ClientDriver, ClientEnv, LaneSale, SimCatalog, WaitingListSale};
 use crate::clock::SimClock;
 use crate::cluster_layout::{ClusterLayout, MachineRequest};
 use crate::fault_stats::{FaultHandle, FaultStats};
@@ -121,7 +121,8 @@ impl Simulation {
     pub(crate) fn new(seed: u64, nodes: u64, focus: Option<RunFocus>, is_verbose: bool) -> Simulation {
         let (rng, clock) = (SimRng::new(seed), SimClock::default());
         // Separate generators, so that these choices do not change the rest of the run.
-        let (access_rng, scale_rng) = (SimRng::new(seed).fork("access"), SimRng::new(seed).fork("scale"));
+        let (waiting_list_rng, scale_rng) =
+            (SimRng::new(seed).fork("access"), SimRng::new(seed).fork("scale"));
         let scale = ScalePlan::random(&scale_rng, nodes, focus);
         let plan = RunPlan::random(&rng.fork("plan"), nodes).with_scale(scale, &scale_rng);
         let timeline = Rc::new(RunTimeline::new(clock.clone(), is_verbose));
@@ -130,11 +131,13 @@ impl Simulation {
         if plan.event_retention < JournalRetention::default().max_age {
             checker.allow_event_expiry();
         }
-        let (beacon, mut access_sales) = (SimBeacon::random(access_rng.fork("beacon")), Vec::new());
-        if plan.has_access_sales {
-            checker.enable_access_checks(&beacon.signer);
-            let sales = AccessSale::random(&access_rng, plan.shards, plan.provider.is_some(), &beacon);
-            access_sales.extend(sales.map(Rc::new));
+        let (beacon, mut waiting_list_sales) =
+            (SimBeacon::random(waiting_list_rng.fork("beacon")), Vec::new());
+        if plan.has_waiting_list_sales {
+            checker.enable_waiting_list_checks(&beacon.signer);
+            let sales =
+                WaitingListSale::random(&waiting_list_rng, plan.shards, plan.provider.is_some(), &beacon);
+            waiting_list_sales.extend(sales.map(Rc::new));
         }
         let checker = Rc::new(RefCell::new(checker));
         let history = OpHistory::new(clock.clone(), Rc::clone(&timeline), Rc::clone(&checker));
@@ -166,7 +169,7 @@ impl Simulation {
             checker: Rc::clone(&checker),
             timeline: Rc::clone(&timeline),
             catalog: SimCatalog::random(&rng.fork("shelf"), plan.shards, provider.is_some()),
-            access_sales,
+            waiting_list_sales,
             lane_sales: lane_sales.unwrap_or_default(),
             layout: Rc::clone(&layout),
             shards: plan.shards,

@@ -4,8 +4,8 @@ use engine::command::{AdjustStock, ChangeStock, StatusChange, StockChange};
 use engine::saga::{PaymentOptions, PaymentTaskReport, ProviderResult};
 use engine::view::{PaymentStatus, PaymentView, ReservationView};
 use engine::{
-    Command, CommandSuccess, IdempotencyScope, LogTime, Outcome, RefundId, Refusal, ReservationId,
-    ShardResponse,
+    Command, CommandSuccess, IdempotencyScope, Outcome, RefundId, Refusal, ReservationId, ShardResponse,
+    UnixMillis,
 };
 
 use super::idempotency::{canonical_request, reservation_of};
@@ -14,15 +14,15 @@ use super::products::hold_ms_max;
 use super::records::{DAY_MS, PaymentAttempt};
 use super::refusals::Refusals;
 
-/// A command with its batch time, rules (state machine) version, idempotency key and deadline.
+/// A command with its batch time, state machine version, idempotency key and deadline.
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
     /// The batch time. The shard's clock does not go back if this time is in the past.
-    pub(crate) now: LogTime,
-    pub(crate) rules_version: u16,
+    pub(crate) now: UnixMillis,
+    pub(crate) state_machine_version: u16,
     pub(crate) command: Command,
     pub(crate) key: Option<IdempotencyScope>,
-    pub(crate) not_after: LogTime,
+    pub(crate) not_after: UnixMillis,
 }
 
 impl ModelShard {
@@ -30,8 +30,8 @@ impl ModelShard {
     pub(crate) fn send(&mut self, request: &Request) -> (Outcome, Option<ShardResponse>) {
         self.advance_time(request.now);
         let is_init = matches!(request.command, Command::InitShard(_));
-        if !(required_rules_version(&request.command)..=self.active_rules_version())
-            .contains(&request.rules_version)
+        if !(required_state_machine_version(&request.command)..=self.active_state_machine_version())
+            .contains(&request.state_machine_version)
             || !(self.is_initialized || is_init)
         {
             return (Outcome::Refused(Refusal::NotReady), None);
@@ -81,10 +81,10 @@ impl ModelShard {
     fn collect_refusals(&self, command: &Command, has_key: bool, refusals: &mut Refusals) {
         match command {
             Command::InitShard(_) => {}
-            Command::ActivateRules(rules) => {
+            Command::UpgradeStateMachine(rules) => {
                 refusals.add_if(
-                    !(self.active_rules_version()..=2).contains(&rules.version),
-                    Refusal::Invalid(engine::InvalidField::Rules),
+                    !(self.active_state_machine_version()..=2).contains(&rules.version),
+                    Refusal::Invalid(engine::InvalidField::StateMachineVersion),
                 );
             }
             Command::PutProduct(put) => self.check_put(put, refusals),
@@ -116,7 +116,7 @@ impl ModelShard {
             Command::SyncOrder(order) => self.check_sync_request(Some(*order), refusals),
             Command::PaymentChanged(event) => self.check_sync_request(self.order_of_event(event), refusals),
             Command::AdvanceProviderCursor(..) => {}
-            Command::SetNodeRegister(register) => {
+            Command::SetCasRegister(register) => {
                 let revision = self.node_register.version;
                 refusals.add_if(register.version != revision + 1, Refusal::RevisionMismatch { revision });
             }
@@ -142,7 +142,7 @@ impl ModelShard {
     fn execute(&mut self, command: &Command) -> CommandSuccess {
         match command {
             Command::InitShard(_) => self.is_initialized = true,
-            Command::ActivateRules(rules) => self.activate_rules(rules.version),
+            Command::UpgradeStateMachine(rules) => self.upgrade_state_machine(rules.version),
             Command::PutProduct(put) => return self.put_product(put, None, None),
             Command::PauseProduct(id) => return self.change_status(id, |product| product.is_paused = true),
             Command::ResumeProduct(id) => return self.change_status(id, |product| product.is_paused = false),
@@ -178,7 +178,7 @@ impl ModelShard {
                 return CommandSuccess::SyncRequested(Box::new(self.order_view(*order)));
             }
             Command::PaymentChanged(event) => self.apply_payment_changed(event),
-            Command::SetNodeRegister(register) => self.node_register.clone_from(register),
+            Command::SetCasRegister(register) => self.node_register.clone_from(register),
             Command::AdvanceProviderCursor(account, time) => {
                 let cursor = self.provider_cursors.entry(account.clone()).or_default();
                 *cursor = (*cursor).max(*time);
@@ -201,11 +201,11 @@ impl ModelShard {
         CommandSuccess::Internal
     }
 
-    fn activate_rules(&mut self, version: u16) {
-        if version == 2 && !self.is_rules_2_active {
+    fn upgrade_state_machine(&mut self, version: u16) {
+        if version == 2 && !self.is_state_machine_v2 {
             let attempts = self.reservations.values().flat_map(|record| &record.attempts);
             self.edge_cases.extend(attempts.map(|payment| format!("activation: {:?}", payment.stage)));
-            self.is_rules_2_active = true;
+            self.is_state_machine_v2 = true;
         }
     }
 
@@ -249,7 +249,7 @@ impl ModelShard {
     }
 }
 
-fn required_rules_version(command: &Command) -> u16 {
+fn required_state_machine_version(command: &Command) -> u16 {
     match command {
         Command::SaveProduct(_)
         | Command::ChangeStatus(_)
@@ -261,13 +261,13 @@ fn required_rules_version(command: &Command) -> u16 {
         | Command::SyncOrder(_)
         | Command::PaymentChanged(_)
         | Command::AdvanceProviderCursor(..)
-        | Command::SetNodeRegister(_)
+        | Command::SetCasRegister(_)
         | Command::ArchiveOrders(_)
         | Command::RestoreOrder(_)
         | Command::RewriteArchiveFile(_)
         | Command::EraseBuyer(_)
         | Command::WaitingList(_) => 2,
-        Command::ReportTask(report) if needs_rules_2(&report.result) => 2,
+        Command::ReportTask(report) if needs_state_machine_v2(&report.result) => 2,
         Command::Pay(pay) if *pay.params.options != PaymentOptions::default() => 2,
         Command::Purchase(purchase) if *purchase.params.options != PaymentOptions::default() => 2,
         Command::PutProduct(put)
@@ -280,7 +280,7 @@ fn required_rules_version(command: &Command) -> u16 {
     }
 }
 
-pub(crate) fn needs_rules_2(result: &ProviderResult) -> bool {
+pub(crate) fn needs_state_machine_v2(result: &ProviderResult) -> bool {
     matches!(
         result,
         ProviderResult::StartedWithWindow(_)

@@ -198,7 +198,7 @@ impl ModelShard {
 
     pub(crate) fn start_payment(&mut self, id: ReservationId, payment: PaymentAttempt) -> CommandSuccess {
         let reservation = self.reservations.get_mut(&id).expect("existence was checked earlier");
-        let amount = self.is_rules_2_active.then_some(reservation.price.amount);
+        let amount = self.is_state_machine_v2.then_some(reservation.price.amount);
         reservation.attempts.push(PaymentAttempt { amount, ..payment });
         reservation.status = ReservationStatus::Paying;
         let attempt = u8::try_from(reservation.attempts.len()).expect("at most ten payment attempts");

@@ -25,7 +25,7 @@ mod transitions;
 mod views;
 mod waiting_lists;
 
-pub(crate) use dispatch::{Request, needs_rules_2};
+pub(crate) use dispatch::{Request, needs_state_machine_v2};
 pub(crate) use model_shard::ModelShard;
 pub(crate) use records::{Order, OrderPayment, PaymentAttempt, PaymentStage, Reservation};
 pub(crate) use transitions::Transition;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use engine::command::NodeRegister;
+use engine::command::CasRegister;
 use engine::view::{OrderStatus, RefundStatus};
-use engine::{AccountName, BuyerId, EventPayload, LogTime, OrderId, ProductId, RefundId, ReservationId};
+use engine::{AccountName, BuyerId, EventPayload, OrderId, ProductId, RefundId, ReservationId, UnixMillis};
 
 use super::archive::Archive;
 use super::records::{IdempotencyRecord, Order, Product, Refund, Reservation};
@@ -15,17 +15,17 @@ use super::waiting_lists::WaitingLists;
 pub(crate) struct ModelShard {
     pub(crate) is_initialized: bool,
     /// Whether version 2 of the state machine's rules is active.
-    pub(crate) is_rules_2_active: bool,
-    pub(crate) now: LogTime,
+    pub(crate) is_state_machine_v2: bool,
+    pub(crate) now: UnixMillis,
     pub(crate) products: BTreeMap<ProductId, Product>,
     pub(crate) reservations: BTreeMap<ReservationId, Reservation>,
     pub(crate) orders: BTreeMap<OrderId, Order>,
     pub(crate) refunds: BTreeMap<RefundId, Refund>,
     pub(crate) archive: Archive,
     pub(crate) idempotency_records: Vec<IdempotencyRecord>,
-    pub(crate) provider_cursors: BTreeMap<AccountName, LogTime>,
+    pub(crate) provider_cursors: BTreeMap<AccountName, UnixMillis>,
     /// The opaque compare-and-set value that the shard stores for the node.
-    pub(crate) node_register: NodeRegister,
+    pub(crate) node_register: CasRegister,
     /// The queues, waitlists and draws (lotteries).
     pub(crate) waiting_lists: WaitingLists,
     /// The engine's events for the current batch. The model copies from them only the ids that it cannot
@@ -37,8 +37,8 @@ pub(crate) struct ModelShard {
 }
 
 impl ModelShard {
-    pub(crate) fn active_rules_version(&self) -> u16 {
-        if self.is_rules_2_active { 2 } else { 1 }
+    pub(crate) fn active_state_machine_version(&self) -> u16 {
+        if self.is_state_machine_v2 { 2 } else { 1 }
     }
 
     pub(crate) fn held_units(&self, product: &ProductId) -> u64 {

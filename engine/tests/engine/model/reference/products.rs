@@ -4,7 +4,7 @@ use engine::command::{ChangeGroup, ChangeStock, PutProduct, SaveProduct, StockCh
 use engine::view::{Adjustment, GroupSummary};
 use engine::waiting_lists::WaitingListField;
 use engine::{
-    CommandSuccess, ConflictState, InvalidField, LogDuration, PaymentMode, ProductDetails, ProductId,
+    CommandSuccess, ConflictState, DurationMillis, InvalidField, PaymentMode, ProductDetails, ProductId,
     ProductStatus, Refusal, SaleTerms,
 };
 
@@ -209,7 +209,7 @@ pub(crate) fn hold_ms_max(mode: PaymentMode) -> u64 {
 
 /// Returns the invalid fields in order of precedence.
 fn invalid_fields(terms: &SaleTerms) -> Vec<InvalidField> {
-    let (shortest, longest) = (LogDuration(1_000), LogDuration(hold_ms_max(terms.payment_mode)));
+    let (shortest, longest) = (DurationMillis(1_000), DurationMillis(hold_ms_max(terms.payment_mode)));
     let checks = [
         (terms.stock > STOCK_MAX, InvalidField::Stock),
         (terms.price.amount > 5_000_000_000, InvalidField::Price),

@@ -2,9 +2,9 @@
 
 use engine::view::{CaptureStatus, Dispute, PaymentError, PaymentStatus, RefundStatus, ReservationStatus};
 use engine::{
-    BuyerId, ChargeLine, CommandSuccess, DeclineCode, IdempotencyScope, IntentId, LogTime, Metadata, Money,
+    BuyerId, ChargeLine, CommandSuccess, DeclineCode, IdempotencyScope, IntentId, Metadata, Money,
     NextAction, OrderId, PaymentReference, ProductDetails, ProductId, ProviderEventId, ProviderRefundId,
-    ReservationId, SaleTerms, ShardResponse, ShopReference, Sku,
+    ReservationId, SaleTerms, ShardResponse, ShopReference, Sku, UnixMillis,
 };
 
 // Durations are in milliseconds.
@@ -20,8 +20,8 @@ const FINAL_CHECK_GRACE_MS: u64 = 30_000;
 /// How long a succeeded compensating refund is polled, in case the bank returns it.
 pub(crate) const REFUND_RECHECK_PERIOD_MS: u64 = 30 * DAY_MS;
 
-pub(crate) fn add_millis(at: LogTime, millis: u64) -> LogTime {
-    LogTime(at.0 + millis)
+pub(crate) fn add_millis(at: UnixMillis, millis: u64) -> UnixMillis {
+    UnixMillis(at.0 + millis)
 }
 
 pub(crate) struct Product {
@@ -32,8 +32,8 @@ pub(crate) struct Product {
     pub(crate) total_units: u64,
     pub(crate) is_paused: bool,
     pub(crate) is_archived: bool,
-    pub(crate) archived_at: Option<LogTime>,
-    pub(crate) created_at: LogTime,
+    pub(crate) archived_at: Option<UnixMillis>,
+    pub(crate) created_at: UnixMillis,
 }
 
 pub(crate) struct Reservation {
@@ -48,13 +48,13 @@ pub(crate) struct Reservation {
     pub(crate) metadata: Metadata,
     pub(crate) reference: Option<ShopReference>,
     pub(crate) status: ReservationStatus,
-    pub(crate) created_at: LogTime,
-    pub(crate) expires_at: LogTime,
+    pub(crate) created_at: UnixMillis,
+    pub(crate) expires_at: UnixMillis,
     pub(crate) order: Option<OrderId>,
     pub(crate) attempts: Vec<PaymentAttempt>,
     pub(crate) recent_event_ids: Vec<ProviderEventId>,
     /// The time at which a final reservation is purged.
-    pub(crate) retained_until: LogTime,
+    pub(crate) retained_until: UnixMillis,
 }
 
 #[derive(Debug)]
@@ -82,7 +82,7 @@ pub(crate) struct Order {
     /// Whether the capture failed.
     pub(crate) is_cancelled: bool,
     pub(crate) is_restocked: bool,
-    pub(crate) created_at: LogTime,
+    pub(crate) created_at: UnixMillis,
 }
 
 #[derive(Clone, Debug)]
@@ -130,17 +130,17 @@ pub(crate) struct Refund {
     pub(crate) has_succeeded: bool,
     pub(crate) error: Option<DeclineCode>,
     pub(crate) provider_id: Option<ProviderRefundId>,
-    pub(crate) created_at: LogTime,
+    pub(crate) created_at: UnixMillis,
 }
 
 impl Reservation {
     /// Returns the final deadline for any payment, external or through the provider.
-    pub(crate) fn release_by(&self) -> LogTime {
+    pub(crate) fn release_by(&self) -> UnixMillis {
         add_millis(self.expires_at, PAYMENT_GRACE_MS)
     }
 
     /// Returns the time of the next timeout, if any.
-    pub(crate) fn deadline(&self) -> Option<LogTime> {
+    pub(crate) fn deadline(&self) -> Option<UnixMillis> {
         match self.status {
             ReservationStatus::Held => Some(self.expires_at),
             ReservationStatus::Paying => match self.attempts.last() {
@@ -161,7 +161,7 @@ pub(crate) struct IdempotencyRecord {
     pub(crate) scope: IdempotencyScope,
     /// The request in canonical form.
     pub(crate) request: String,
-    pub(crate) recorded_at: LogTime,
+    pub(crate) recorded_at: UnixMillis,
     /// The buyer whose key limit the record counts against, or `None` for an operator's request.
     pub(crate) buyer: Option<BuyerId>,
     pub(crate) success: CommandSuccess,
@@ -169,7 +169,7 @@ pub(crate) struct IdempotencyRecord {
 }
 
 impl IdempotencyRecord {
-    pub(crate) fn expires_at(&self) -> LogTime {
+    pub(crate) fn expires_at(&self) -> UnixMillis {
         add_millis(self.recorded_at, DAY_MS)
     }
 }
@@ -206,14 +206,14 @@ pub(crate) struct PaymentAttempt {
     pub(crate) amount: Option<u64>,
     /// The time that the buyer has to authorize the payment, if `StartedWithWindow` reported it.
     pub(crate) authorization_window_ms: Option<u64>,
-    pub(crate) started_at: Option<LogTime>,
+    pub(crate) started_at: Option<UnixMillis>,
     pub(crate) intent: Option<IntentId>,
     pub(crate) next_action: Option<NextAction>,
     pub(crate) error: Option<PaymentError>,
     /// The provider's id of the compensating refund.
     pub(crate) compensating_refund_id: Option<ProviderRefundId>,
     /// The time at which the compensating refund succeeded.
-    pub(crate) compensated_at: LogTime,
+    pub(crate) compensated_at: UnixMillis,
     /// The number of provider events received, and how many of them had arrived before the last reported
     /// poll.
     pub(crate) events_received: u64,
@@ -232,7 +232,7 @@ impl PaymentAttempt {
             next_action: None,
             error: None,
             compensating_refund_id: None,
-            compensated_at: LogTime::default(),
+            compensated_at: UnixMillis::default(),
             events_received: 0,
             events_polled: 0,
         }
@@ -248,7 +248,7 @@ impl PaymentAttempt {
     }
 
     /// Returns the deadline for the authorization.
-    pub(crate) fn pay_by(&self, release_by: LogTime) -> LogTime {
+    pub(crate) fn pay_by(&self, release_by: UnixMillis) -> UnixMillis {
         self.started_at.map_or(release_by, |started_at| {
             add_millis(started_at, self.authorization_window_ms.unwrap_or(PAYMENT_WINDOW_MS)).min(release_by)
         })

@@ -37,7 +37,7 @@ impl ModelShard {
             self.edge_cases.push("refund with restock after a return".into());
         }
         let refund = Refund {
-            requested_remainder: (command.amount.is_none() && self.is_rules_2_active).then_some(amount),
+            requested_remainder: (command.amount.is_none() && self.is_state_machine_v2).then_some(amount),
             restock: command.restock,
             status,
             has_succeeded: !is_provider_paid,
@@ -98,7 +98,7 @@ impl ModelShard {
             }
             ProviderResult::RefundFailed(_, code) if refund.status != RefundStatus::Failed => {
                 (refund.status, refund.error) = (RefundStatus::Failed, Some(code.clone()));
-                refund.has_succeeded |= self.is_rules_2_active && &**code == "charge_already_refunded";
+                refund.has_succeeded |= self.is_state_machine_v2 && &**code == "charge_already_refunded";
                 true
             }
             ProviderResult::RefundReduced(_, amount) => {

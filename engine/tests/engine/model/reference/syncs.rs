@@ -20,7 +20,7 @@ impl ModelShard {
     }
 
     pub(crate) fn request_sync(&mut self, order: OrderId) {
-        self.order_mut(order).syncs_requested += u64::from(self.is_rules_2_active);
+        self.order_mut(order).syncs_requested += u64::from(self.is_state_machine_v2);
     }
 
     /// Returns the orders that wait for a read, each with the number of its latest request.

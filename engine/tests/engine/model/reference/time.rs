@@ -1,14 +1,14 @@
 //! Timeouts and retention.
 
 use engine::view::{PaymentError, ReservationStatus};
-use engine::{LogTime, ReservationId};
+use engine::{ReservationId, UnixMillis};
 
 use super::model_shard::ModelShard;
 use super::records::{DAY_MS, PaymentAttempt, PaymentStage, REFUND_RECHECK_PERIOD_MS, add_millis};
 
 impl ModelShard {
     /// Advances time to `now`, never backwards. Everything due by then takes effect at the new time.
-    pub(crate) fn advance_time(&mut self, now: LogTime) {
+    pub(crate) fn advance_time(&mut self, now: UnixMillis) {
         let is_later = now > self.now;
         self.now = self.now.max(now);
         self.purge_expired();
@@ -21,12 +21,12 @@ impl ModelShard {
     }
 
     /// Returns the earliest hold or payment timeout and its reservation.
-    pub(crate) fn next_timeout(&self) -> Option<(LogTime, ReservationId)> {
+    pub(crate) fn next_timeout(&self) -> Option<(UnixMillis, ReservationId)> {
         self.reservations.iter().filter_map(|(&id, reservation)| Some((reservation.deadline()?, id))).min()
     }
 
     /// Returns the future opening and closing times of all sales.
-    pub(crate) fn sale_window_times(&self) -> impl Iterator<Item = LogTime> {
+    pub(crate) fn sale_window_times(&self) -> impl Iterator<Item = UnixMillis> {
         let on_sale = self.products.values().filter(|product| !product.is_archived);
         let times = on_sale.flat_map(|product| {
             [Some(product.terms.opens_at), product.terms.closes_at].into_iter().flatten()
@@ -53,7 +53,7 @@ impl ModelShard {
         });
     }
 
-    fn fire_timeout(&mut self, deadline: LogTime, id: ReservationId) {
+    fn fire_timeout(&mut self, deadline: UnixMillis, id: ReservationId) {
         let reservation = self.reservations.get_mut(&id).expect("existence was checked earlier");
         let release_by = reservation.release_by();
         let is_final = reservation.status == ReservationStatus::Held || deadline >= release_by;
@@ -82,7 +82,7 @@ impl ModelShard {
 }
 
 /// Returns whether a payment attempt can still change, which keeps its reservation from being purged.
-fn may_change(payment: &PaymentAttempt, now: LogTime) -> bool {
+fn may_change(payment: &PaymentAttempt, now: UnixMillis) -> bool {
     let refund_may_fail = payment.compensating_refund_id.is_some()
         && now < add_millis(payment.compensated_at, REFUND_RECHECK_PERIOD_MS);
     match payment.stage {

@@ -83,7 +83,7 @@ impl ModelShard {
             charges: Extension(order.charges.clone()),
             quantity: order.quantity,
             // Version 1 of the state machine does not report returned units.
-            returned_units: Extension(if self.is_rules_2_active {
+            returned_units: Extension(if self.is_state_machine_v2 {
                 order.quantity - order.kept_units()
             } else {
                 0

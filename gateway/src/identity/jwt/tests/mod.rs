@@ -7,7 +7,7 @@ mod key_fetches;
 mod key_files;
 mod validity_period;
 
-use engine::LogTime;
+use engine::UnixMillis;
 use identity_provider::{HS256_SECRET, JWKS, alice_claims, issue_token, token_with_header};
 use serde_json::{Value, json};
 
@@ -16,7 +16,7 @@ use super::{ClaimsPolicy, JwtVerifier, KeySet};
 
 const ALGORITHMS: [&str; 4] = ["HS256", "RS256", "ES256", "EdDSA"];
 /// A time in 2026.
-const NOW: LogTime = LogTime(1_790_000_000_000);
+const NOW: UnixMillis = UnixMillis(1_790_000_000_000);
 
 fn all_keys() -> KeySet {
     let mut secret = KeySet::default();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use engine::LogTime;
+use engine::UnixMillis;
 use serde_json::json;
 
 use super::identity_provider::{JWKS, alice_claims, issue_token};
@@ -11,8 +11,8 @@ use super::{ClaimsPolicy, JwtError, JwtVerifier, all_keys, parse_key_set};
 const NOT_BEFORE_SECS: u64 = 1_790_000_000;
 const EXPIRES_AT_SECS: u64 = NOT_BEFORE_SECS + 600;
 
-fn unix_time(seconds: u64, millis: u64) -> LogTime {
-    LogTime(seconds * 1_000 + millis)
+fn unix_time(seconds: u64, millis: u64) -> UnixMillis {
+    UnixMillis(seconds * 1_000 + millis)
 }
 
 #[test]
@@ -20,7 +20,7 @@ fn validity_period_applies_to_cached_tokens() {
     let jwt = JwtVerifier::new(ClaimsPolicy::default(), all_keys());
     let token =
         issue_token("ES256", &json!({ "sub": "alice", "nbf": NOT_BEFORE_SECS, "exp": EXPIRES_AT_SECS }));
-    let verify = |now: LogTime| jwt.verify(token.as_bytes(), now).map(|buyer| buyer.to_string());
+    let verify = |now: UnixMillis| jwt.verify(token.as_bytes(), now).map(|buyer| buyer.to_string());
     // The second iteration hits the cache.
     for _ in 0..2 {
         assert_eq!(
@@ -42,7 +42,7 @@ fn leeway_allows_clock_skew() {
     let jwt = JwtVerifier::new(policy, all_keys());
     let token =
         issue_token("EdDSA", &json!({ "sub": "alice", "nbf": NOT_BEFORE_SECS, "exp": EXPIRES_AT_SECS }));
-    let is_valid = |now: LogTime| jwt.verify(token.as_bytes(), now).is_ok();
+    let is_valid = |now: UnixMillis| jwt.verify(token.as_bytes(), now).is_ok();
     assert!(is_valid(unix_time(NOT_BEFORE_SECS - 30, 0)) && is_valid(unix_time(EXPIRES_AT_SECS + 29, 999)));
     assert!(!is_valid(unix_time(NOT_BEFORE_SECS - 31, 999)) && !is_valid(unix_time(EXPIRES_AT_SECS + 30, 0)));
 }

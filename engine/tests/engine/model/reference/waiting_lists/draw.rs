@@ -9,7 +9,7 @@ use engine::waiting_lists::{
     DrawContents, DrawEntry, DrawPhase, DrawProgress, DrawSettings, DrawTicket, DrawView, EntryView,
     SaleModeKind, WaitingListConflict, WaitingListId, WaitingListName,
 };
-use engine::{BuyerId, GroupId, LogTime, ProductId, Refusal, ReservationId};
+use engine::{BuyerId, GroupId, ProductId, Refusal, ReservationId, UnixMillis};
 
 use super::{LIST_RETENTION_MS, RefusalOr, count_u32, entry_view, list_conflict, require};
 use crate::model::reference::model_shard::ModelShard;
@@ -29,9 +29,9 @@ pub(crate) struct Draw {
     join_count: u32,
     /// The available units when entries closed.
     stock: BTreeMap<ProductId, u64>,
-    commitment: Option<([u8; 32], LogTime)>,
+    commitment: Option<([u8; 32], UnixMillis)>,
     signature: Option<[u8; 48]>,
-    done_at: Option<LogTime>,
+    done_at: Option<UnixMillis>,
 }
 
 #[derive(Clone)]
@@ -99,7 +99,7 @@ impl Draw {
         self.retained_entries().map(|entry| (WaitingListName::Draw(self.group.clone()), entry.buyer.clone()))
     }
 
-    pub(super) fn deadlines(&self) -> impl Iterator<Item = LogTime> {
+    pub(super) fn deadlines(&self) -> impl Iterator<Item = UnixMillis> {
         self.settings.opens_at.into_iter().chain([self.settings.closes_at])
     }
 

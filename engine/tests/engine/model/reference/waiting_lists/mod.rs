@@ -15,8 +15,8 @@ use engine::waiting_lists::{
     WaitingListEvent, WaitingListField, WaitingListId, WaitingListName, WaitingListTask, WaitingListsView,
 };
 use engine::{
-    BuyerId, CommandSuccess, ConflictState, EventPayload, GroupId, InvalidField, LogDuration, LogTime,
-    ProductId, Refusal, ReservationId,
+    BuyerId, CommandSuccess, ConflictState, DurationMillis, EventPayload, GroupId, InvalidField, ProductId,
+    Refusal, ReservationId, UnixMillis,
 };
 use queue::Queue;
 use waitlist::Waitlist;
@@ -213,7 +213,7 @@ impl ModelShard {
     }
 
     /// Returns the times at which a list changes without a command.
-    pub(crate) fn list_deadlines(&self) -> impl Iterator<Item = LogTime> {
+    pub(crate) fn list_deadlines(&self) -> impl Iterator<Item = UnixMillis> {
         let queues = self.waiting_lists.queues.iter().flat_map(|queue| self.queue_deadlines(queue));
         queues.chain(self.waiting_lists.draws.iter().flat_map(Draw::deadlines)).filter(|&at| at > self.now)
     }
@@ -341,13 +341,13 @@ impl ModelShard {
     }
 
     /// Returns when the product was archived or closed.
-    fn sale_end(&self, product: &ProductId) -> Option<LogTime> {
+    fn sale_end(&self, product: &ProductId) -> Option<UnixMillis> {
         let product = &self.products[product];
         product.archived_at.or(product.terms.closes_at.filter(|&at| at <= self.now))
     }
 
     /// Returns the end of a hold while it is live.
-    fn hold_expires_at(&self, id: Option<ReservationId>) -> Option<LogTime> {
+    fn hold_expires_at(&self, id: Option<ReservationId>) -> Option<UnixMillis> {
         self.reservations.get(&id?).filter(|hold| hold.status.is_live()).map(|hold| hold.expires_at)
     }
 
@@ -357,7 +357,7 @@ impl ModelShard {
         &mut self,
         (product, quantity): (&ProductId, u32),
         buyer: &BuyerId,
-        duration: Option<LogDuration>,
+        duration: Option<DurationMillis>,
     ) -> ReservationId {
         let mut reserve = Reserve { quantity, ..reserve_one_unit(0, product, buyer) };
         for payload in &self.engine_events {

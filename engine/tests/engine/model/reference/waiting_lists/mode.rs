@@ -4,7 +4,7 @@
 use engine::waiting_lists::{
     DrawPhase, EntryStatus, QueuePatch, QueueSettings, SaleMode, WaitingListConflict, WaitingListField,
 };
-use engine::{GroupId, LogTime};
+use engine::{GroupId, UnixMillis};
 
 use super::draw::Draw;
 use super::queue::Queue;
@@ -48,7 +48,7 @@ impl ModelShard {
     /// draw's closing time or randomness beacon round, or moves a past opening time into the future.
     fn keeps_list(&self, group: &GroupId, mode: &SaleMode) -> bool {
         let reopens =
-            |old: Option<LogTime>, new: Option<LogTime>| old <= Some(self.now) && new > Some(self.now);
+            |old: Option<UnixMillis>, new: Option<UnixMillis>| old <= Some(self.now) && new > Some(self.now);
         match mode {
             SaleMode::Open => false,
             SaleMode::Queue(new) => {

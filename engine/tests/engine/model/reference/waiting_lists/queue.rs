@@ -9,7 +9,7 @@ use engine::waiting_lists::{
     EntryView, QueueSettings, QueueState, QueueView, WaitingListConflict, WaitingListField, WaitingListId,
     WaitingListName,
 };
-use engine::{BuyerId, GroupId, LogDuration, LogTime, ProductId, Refusal};
+use engine::{BuyerId, DurationMillis, GroupId, ProductId, Refusal, UnixMillis};
 use siphasher::sip128::{Hasher128, SipHasher24};
 
 use super::{
@@ -33,11 +33,11 @@ pub(crate) struct Queue {
     seed: Option<[u8; 16]>,
     next_admission_us: u64,
     /// For each admission from the queue: the buyer, and when the slot was taken and freed.
-    slots: Vec<(BuyerId, LogTime, Option<LogTime>)>,
+    slots: Vec<(BuyerId, UnixMillis, Option<UnixMillis>)>,
     /// The number of admissions that ended without a hold or an order although units were free.
     no_show_count: u64,
     /// When the group sold out or ended, or when the last buyer joined after that.
-    finished_at: Option<LogTime>,
+    finished_at: Option<UnixMillis>,
 }
 
 struct QueueEntry {
@@ -45,7 +45,7 @@ struct QueueEntry {
     serve_order: ServeOrder,
     status: EntryStatus,
     /// When the admission ends, or the ended place is deleted. It has no meaning while the buyer waits.
-    expires_at: LogTime,
+    expires_at: UnixMillis,
 }
 
 impl Queue {
@@ -106,7 +106,7 @@ impl Queue {
         buyer: &BuyerId,
         turn: fn(u32) -> ServeOrder,
         status: EntryStatus,
-        expires_at: LogTime,
+        expires_at: UnixMillis,
     ) {
         self.entries.retain(|place| place.buyer != *buyer);
         self.entries.push(QueueEntry {
@@ -119,19 +119,19 @@ impl Queue {
         self.join_count += 1;
     }
 
-    fn set_status(&mut self, buyer: &BuyerId, status: EntryStatus, until: LogTime) {
+    fn set_status(&mut self, buyer: &BuyerId, status: EntryStatus, until: UnixMillis) {
         let place =
             self.entries.iter_mut().find(|place| place.buyer == *buyer).expect("the buyer has a place");
         (place.status, place.expires_at) = (status, until);
     }
 
-    fn free_slot(&mut self, buyer: &BuyerId, now: LogTime) {
+    fn free_slot(&mut self, buyer: &BuyerId, now: UnixMillis) {
         for (.., freed_at) in self.slots.iter_mut().filter(|(owner, ..)| owner == buyer) {
             freed_at.get_or_insert(now);
         }
     }
 
-    fn end_entry(&mut self, buyer: &BuyerId, status: EntryStatus, now: LogTime) {
+    fn end_entry(&mut self, buyer: &BuyerId, status: EntryStatus, now: UnixMillis) {
         self.free_slot(buyer, now);
         self.set_status(buyer, status, add_millis(now, DAY_MS));
     }
@@ -192,7 +192,7 @@ impl ModelShard {
             active_count: queue.active_slot_count(),
             admitted_total,
             no_show_total: queue.no_show_count,
-            mean_slot_duration: mean.map_or(admission, LogDuration).min(admission),
+            mean_slot_duration: mean.map_or(admission, DurationMillis).min(admission),
             seed: queue.seed,
         }
     }
@@ -236,7 +236,7 @@ impl ModelShard {
             } else {
                 ServeOrder::AfterOpening
             };
-            queue.add(buyer, turn, Waiting, LogTime::NEVER);
+            queue.add(buyer, turn, Waiting, UnixMillis::NEVER);
             queue.finished_at = queue.finished_at.map(|_| now);
         }
         self.edge_cases.extend(status.map(|status| format!("buyer joins again while {status:?}")));
@@ -252,7 +252,7 @@ impl ModelShard {
         &self,
         group: &str,
         buyers: &[BuyerId],
-        expires_at: Option<LogTime>,
+        expires_at: Option<UnixMillis>,
     ) -> RefusalOr {
         let is_valid = (1..=1_000).contains(&buyers.len()) && !buyers.iter().any(BuyerId::is_erased);
         require(is_valid, invalid_list_field(WaitingListField::Buyers))?;
@@ -264,7 +264,12 @@ impl ModelShard {
     }
 
     /// Admits a buyer without a slot. An existing admission is never shortened, and is not announced again.
-    pub(super) fn admit_to_presale(&mut self, group: &GroupId, buyer: &BuyerId, expires_at: Option<LogTime>) {
+    pub(super) fn admit_to_presale(
+        &mut self,
+        group: &GroupId,
+        buyer: &BuyerId,
+        expires_at: Option<UnixMillis>,
+    ) {
         let (now, queue) = (self.now, self.queue_mut(group));
         let starts_at = queue.settings.opens_at.map_or(now, |at| at.max(now));
         let until = expires_at.unwrap_or(add_millis(starts_at, queue.settings.admission_duration.0));
@@ -322,7 +327,7 @@ impl ModelShard {
         }
     }
 
-    pub(super) fn queue_deadlines(&self, queue: &Queue) -> impl Iterator<Item = LogTime> {
+    pub(super) fn queue_deadlines(&self, queue: &Queue) -> impl Iterator<Item = UnixMillis> {
         let admitted = queue.entries.iter().filter(|place| place.status == Admitted);
         admitted
             .map(|place| place.expires_at)
@@ -331,11 +336,11 @@ impl ModelShard {
     }
 
     /// Returns when the rate allows the next admission, if nothing else prevents it.
-    fn next_admission_at(&self, queue: &Queue) -> Option<LogTime> {
+    fn next_admission_at(&self, queue: &Queue) -> Option<UnixMillis> {
         let can_admit = queue.count(Waiting) > 0
             && queue.active_slot_count() < queue.settings.max_active
             && self.queue_state(queue) == QueueState::Admitting;
-        can_admit.then(|| LogTime(queue.next_admission_us.div_ceil(1_000)))
+        can_admit.then(|| UnixMillis(queue.next_admission_us.div_ceil(1_000)))
     }
 
     fn admit_first(&mut self, index: usize) {

@@ -6,7 +6,7 @@ use engine::waiting_lists::EntryStatus::{self, Admitted, Offered, Waiting};
 use engine::waiting_lists::{
     DrawPhase, EntryView, QueueState, SaleModeKind, WaitingListConflict, WaitingListName,
 };
-use engine::{BuyerId, LogTime, ProductId, Refusal, ReservationId};
+use engine::{BuyerId, ProductId, Refusal, ReservationId, UnixMillis};
 
 use super::{
     LIST_RETENTION_MS, RefusalOr, ServeOrder, count_u32, entry_view, first_refusal, list_conflict, require,
@@ -29,7 +29,7 @@ struct WaitlistEntry {
     serve_order: ServeOrder,
     status: EntryStatus,
     reservation: Option<ReservationId>,
-    ended_at: Option<LogTime>,
+    ended_at: Option<UnixMillis>,
 }
 
 impl Waitlist {

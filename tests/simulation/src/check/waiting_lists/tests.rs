@@ -4,15 +4,15 @@
 use std::collections::BTreeMap;
 
 use ::draw::{Manifest, Proof};
-use engine::command::{ActivateRules, InitShard, SaveProduct};
+use engine::command::{InitShard, SaveProduct, UpgradeStateMachine};
 use engine::view::{ReservationStatus, ReservationView};
 use engine::waiting_lists::{
     BeaconRound, DrawSettings, EntryStatus, JoinRequest, QueueSettings, SaleMode, WaitingListCommand,
     WaitingListName,
 };
 use engine::{
-    BuyerId, CommandResult, EventPayload, LogDuration, LogTime, MAX_RULES_VERSION, PaymentMode,
-    ProductDetails, Query, Refusal, ShardResponse,
+    BuyerId, CommandResult, DurationMillis, EventPayload, MAX_STATE_MACHINE_VERSION, PaymentMode,
+    ProductDetails, Query, Refusal, ShardResponse, UnixMillis,
 };
 use node::shard::request::ShardOp;
 
@@ -33,7 +33,7 @@ fn beacon() -> LocalBeacon {
     LocalBeacon::new([1; 32], 0, 1)
 }
 
-fn access_command(command: WaitingListCommand) -> Command {
+fn waiting_list_command(command: WaitingListCommand) -> Command {
     Command::WaitingList(Box::new(command))
 }
 
@@ -47,7 +47,7 @@ fn queue_name() -> WaitingListName {
 
 /// A shard with two units of `thing0.a`, which go on sale at time 100.
 struct SaleFixture {
-    check: AccessCheck,
+    check: WaitingListCheck,
     now: u64,
     index: u64,
 }
@@ -56,11 +56,11 @@ impl SaleFixture {
     fn new() -> SaleFixture {
         let mut put = SimCatalog::random(&SimRng::new(1), 1, false).products[0].put_command.clone();
         (put.terms.stock, put.terms.opens_at, put.terms.payment_mode) =
-            (2, LogTime(100), PaymentMode::External);
+            (2, UnixMillis(100), PaymentMode::External);
         let details = ProductDetails { has_waitlist: true, ..ProductDetails::default() };
-        let mut sale = SaleFixture { check: AccessCheck::new(ShardId(0), beacon()), now: 1, index: 0 };
+        let mut sale = SaleFixture { check: WaitingListCheck::new(ShardId(0), beacon()), now: 1, index: 0 };
         sale.run(Command::InitShard(InitShard { secret: [7; 16] }));
-        sale.run(Command::ActivateRules(ActivateRules { version: MAX_RULES_VERSION }));
+        sale.run(Command::UpgradeStateMachine(UpgradeStateMachine { version: MAX_STATE_MACHINE_VERSION }));
         sale.run(Command::SaveProduct(Box::new(SaveProduct { put, details, paused: None })));
         sale
     }
@@ -69,7 +69,7 @@ impl SaleFixture {
     /// Bob and Cat joined later, and wait.
     fn with_queue() -> SaleFixture {
         let mut sale = SaleFixture::before_shuffle();
-        sale.run(access_command(WaitingListCommand::Shuffle { queue: sale.queue_id(), seed: [3; 16] }));
+        sale.run(waiting_list_command(WaitingListCommand::Shuffle { queue: sale.queue_id(), seed: [3; 16] }));
         sale
     }
 
@@ -77,22 +77,22 @@ impl SaleFixture {
         let mode = SaleMode::Queue(QueueSettings {
             max_active: 1,
             admit_per_minute: None,
-            admission_duration: LogDuration(1_000),
-            opens_at: Some(LogTime(100)),
+            admission_duration: DurationMillis(1_000),
+            opens_at: Some(UnixMillis(100)),
             max_waiting: 9,
             paused: false,
             message: None,
         });
         let mut sale = SaleFixture::new();
-        sale.run(access_command(WaitingListCommand::SetMode {
+        sale.run(waiting_list_command(WaitingListCommand::SetMode {
             group: parse_id("thing0"),
             mode,
             force: false,
         }));
-        sale.run(access_command(join_queue("ann")));
+        sale.run(waiting_list_command(join_queue("ann")));
         sale.now = 100;
-        sale.run(access_command(join_queue("bob")));
-        sale.run(access_command(join_queue("cat")));
+        sale.run(waiting_list_command(join_queue("bob")));
+        sale.run(waiting_list_command(join_queue("cat")));
         sale
     }
 
@@ -104,7 +104,11 @@ impl SaleFixture {
     }
 
     fn batch(&self, proposals: Vec<Proposal>) -> Batch {
-        Batch { now: LogTime(self.now), rules_version: self.check.state.rules_version(), proposals }
+        Batch {
+            now: UnixMillis(self.now),
+            state_machine_version: self.check.state.state_machine_version(),
+            proposals,
+        }
     }
 
     fn run(&mut self, command: Command) {
@@ -115,7 +119,8 @@ impl SaleFixture {
 
     /// Applies `command` without showing it to the model, and returns the events.
     fn apply_bypassing_model(&mut self, command: Option<WaitingListCommand>) -> Vec<Event> {
-        let (batch, proposal) = (self.batch(Vec::new()), command.map(access_command).map(Proposal::new));
+        let (batch, proposal) =
+            (self.batch(Vec::new()), command.map(waiting_list_command).map(Proposal::new));
         apply_one_proposal(&mut self.check.state, &batch, proposal.as_ref()).1
     }
 
@@ -184,7 +189,7 @@ fn detects_overtaken_waitlist_entry() {
     let mut sale = SaleFixture::new();
     for buyer in ["ann", "bob"] {
         let request = JoinRequest::Waitlist { product: parse_id("thing0.a"), quantity: 2 };
-        sale.run(access_command(WaitingListCommand::Join(parse_id(buyer), request)));
+        sale.run(waiting_list_command(WaitingListCommand::Join(parse_id(buyer), request)));
     }
     sale.now = 100;
     let events = sale.apply_bypassing_model(None);
@@ -209,10 +214,12 @@ fn detects_results_that_no_state_in_the_interval_explains() {
     assert_eq!(first_match(read("bob"), not_found(), 6, 8), Some(None), "a stale read");
     assert_eq!(first_match(read("ann"), place_of("ann"), 5, 8), Some(Some(8)));
     assert_eq!(first_match(read("ann"), place_of("ann"), 5, 7), Some(None), "an uncommitted admission");
-    let join = ShardOp::Command(access_command(join_queue("dan")), None);
+    let join = ShardOp::Command(waiting_list_command(join_queue("dan")), None);
     assert_eq!(first_match(join, place_of("cat"), 0, 8), Some(None), "an acknowledged join was lost");
-    let leave =
-        ShardOp::Command(access_command(WaitingListCommand::Leave(parse_id("bob"), queue_name())), None);
+    let leave = ShardOp::Command(
+        waiting_list_command(WaitingListCommand::Leave(parse_id("bob"), queue_name())),
+        None,
+    );
     let done = CommandResult::Done { response: ShardResponse::Empty, replayed: false };
     assert_eq!(first_match(leave, done, 0, 8), Some(None), "an acknowledged leave was lost");
 }
@@ -221,10 +228,10 @@ fn detects_results_that_no_state_in_the_interval_explains() {
 /// and the stock), and the buyers as `[winner, loser]`.
 fn closed_draw() -> (DrawModel, [u8; 32], [BuyerId; 2]) {
     let (chain_hash, stock) = (beacon().chain().hash, BTreeMap::from([("thing0.a".to_owned(), 1)]));
-    let round = BeaconRound { chain_hash, round: 9, due_at: LogTime(8_000) };
+    let round = BeaconRound { chain_hash, round: 9, due_at: UnixMillis(8_000) };
     let settings = DrawSettings {
         opens_at: None,
-        closes_at: LogTime(5_000),
+        closes_at: UnixMillis(5_000),
         beacon: round,
         offer_duration: None,
         message: None,
@@ -232,7 +239,7 @@ fn closed_draw() -> (DrawModel, [u8; 32], [BuyerId; 2]) {
     let (mut draw, mut buyers, tickets) =
         (DrawModel::new(settings), [parse_id("ann"), parse_id("bob")], [[1; 32], [2; 32]]);
     draw.stock = Some(stock.clone());
-    let entry = ExpectedEntry::waiting(EntryRank::Random, LogTime(0), Some((parse_id("thing0.a"), 1)));
+    let entry = ExpectedEntry::waiting(EntryRank::Random, UnixMillis(0), Some((parse_id("thing0.a"), 1)));
     let entries = tickets.map(|ticket| ExpectedEntry { ticket: Some(ticket), ..entry.clone() });
     draw.entries.entries.extend(buyers.clone().into_iter().zip(entries));
     let manifest =

@@ -9,7 +9,7 @@ use engine::view::{ProductView, ReservationStatus, ReservationView};
 use engine::waiting_lists::{
     EntryStatus, JoinRequest, QueueState, SaleMode, WaitingListCommand, WaitingListEvent, WaitingListName,
 };
-use engine::{BuyerId, GroupId, LogTime, ProductId, ProductStatus, Shard};
+use engine::{BuyerId, GroupId, ProductId, ProductStatus, Shard, UnixMillis};
 
 use super::draw::DrawModel;
 use super::entry_status_in_shard;
@@ -108,7 +108,7 @@ impl GroupModel {
         Ok(())
     }
 
-    fn set_mode(&mut self, mode: &SaleMode, force: bool, now: LogTime) -> Result<(), String> {
+    fn set_mode(&mut self, mode: &SaleMode, force: bool, now: UnixMillis) -> Result<(), String> {
         match (mode, &mut self.queue, &mut self.draw) {
             (SaleMode::Queue(new), Some(queue), _)
                 if queue.is_before_opening(now) || new.opens_at <= Some(now) =>
@@ -206,11 +206,11 @@ impl GroupModel {
 
     /// Checks an admission, offer, win or loss, and returns the name of the coverage counter to increment.
     /// `available` is the number of available units before the event.
-    pub(super) fn on_access_event(
+    pub(super) fn on_waiting_list_event(
         &mut self,
         WaitingListEvent { list, buyer, entry: view }: &WaitingListEvent,
         available: u64,
-        now: LogTime,
+        now: UnixMillis,
     ) -> Result<&'static str, String> {
         let (entry, counter) = match list {
             WaitingListName::Queue(_) => {

@@ -9,7 +9,7 @@ use std::cell::Cell;
 use std::sync::Arc;
 
 use engine::waiting_lists::WaitingListCommand;
-use engine::{Command, CommandResult, GroupId, LogDuration, Query, ShardId, ShardResponse};
+use engine::{Command, CommandResult, DurationMillis, GroupId, Query, ShardId, ShardResponse};
 use node::shard::request::ShardOp;
 
 use super::catalog::{SimProduct, random_product};
@@ -28,7 +28,7 @@ pub(super) enum SaleKind {
 }
 
 /// A group of products with little stock, sold through a queue, a waitlist or a draw.
-pub(crate) struct AccessSale {
+pub(crate) struct WaitingListSale {
     pub(super) kind: SaleKind,
     pub(super) group: GroupId,
     pub(super) products: Vec<SimProduct>,
@@ -38,25 +38,25 @@ pub(crate) struct AccessSale {
     is_ready: Cell<bool>,
 }
 
-impl AccessSale {
+impl WaitingListSale {
     /// Generates one sale of each kind.
     pub(crate) fn random(
         rng: &SimRng,
         shards: u16,
         has_provider: bool,
         beacon: &Arc<SimBeacon>,
-    ) -> [AccessSale; 3] {
+    ) -> [WaitingListSale; 3] {
         let kinds = [(SaleKind::Queue, "queued"), (SaleKind::Waitlist, "awaited"), (SaleKind::Draw, "drawn")];
         kinds.map(|(kind, group)| {
             let product = |number| {
                 let mut product = random_product(&format!("{group}.{number}"), rng, shards, has_provider);
                 let terms = &mut product.put_command.terms;
                 (terms.stock, terms.hold_duration) =
-                    (rng.in_range(2..=6), LogDuration(rng.in_range(1_500..=4_000)));
+                    (rng.in_range(2..=6), DurationMillis(rng.in_range(1_500..=4_000)));
                 product
             };
             let products: Vec<SimProduct> = (0..rng.in_range(1..=2)).map(product).collect();
-            AccessSale {
+            WaitingListSale {
                 kind,
                 group: group.parse().expect("valid group"),
                 shard: products[0].shard,
@@ -89,6 +89,6 @@ fn into_response(result: CommandResult) -> Option<ShardResponse> {
 }
 
 /// Returns the id of a sale's buyer.
-fn buyer_id(sale: &AccessSale, number: u64) -> engine::BuyerId {
+fn buyer_id(sale: &WaitingListSale, number: u64) -> engine::BuyerId {
     format!("{}{number}", sale.group).parse().expect("valid buyer id")
 }

@@ -13,7 +13,7 @@ use super::history::list_name_of;
 use super::{entry_status_in_shard, group_of};
 use crate::check::buyer_limit::BuyerLimitCheck;
 
-pub(super) struct AccessModel {
+pub(super) struct WaitingListModel {
     beacon: LocalBeacon,
     pub(super) groups: BTreeMap<GroupId, GroupModel>,
     /// The latest state of each reservation.
@@ -23,9 +23,9 @@ pub(super) struct AccessModel {
     pub(super) counters: Vec<&'static str>,
 }
 
-impl AccessModel {
-    pub(super) fn new(beacon: LocalBeacon) -> AccessModel {
-        AccessModel {
+impl WaitingListModel {
+    pub(super) fn new(beacon: LocalBeacon) -> WaitingListModel {
+        WaitingListModel {
             beacon,
             groups: BTreeMap::new(),
             reservations: BTreeMap::new(),
@@ -62,7 +62,7 @@ impl AccessModel {
                 }
                 EventPayload::Reservation(view) => self.on_reservation(view, &events[position..])?,
                 EventPayload::WaitingList(access) => {
-                    self.on_access_event(access, &events[position..], state)?
+                    self.on_waiting_list_event(access, &events[position..], state)?
                 }
                 EventPayload::Erasure(buyer) => {
                     let lists = self.groups.values_mut().flat_map(GroupModel::lists);
@@ -98,7 +98,7 @@ impl AccessModel {
     fn on_reservation(&mut self, view: &ReservationView, remaining_events: &[Event]) -> Result<(), String> {
         let previous = self.reservations.insert(view.id, view.clone());
         let is_granted =
-            access_events(remaining_events).any(|event| event.entry.reservation == Some(view.id));
+            waiting_list_events(remaining_events).any(|event| event.entry.reservation == Some(view.id));
         let group = self.group(group_of(&view.product));
         if !is_granted && previous.as_ref().is_none_or(|previous| previous.quantity < view.quantity) {
             group.check_admitted(&view.buyer)?;
@@ -112,7 +112,7 @@ impl AccessModel {
     }
 
     /// Checks an admission, offer, win or loss. `remaining_events` has this event and the later events of the step.
-    fn on_access_event(
+    fn on_waiting_list_event(
         &mut self,
         event: &WaitingListEvent,
         remaining_events: &[Event],
@@ -121,7 +121,7 @@ impl AccessModel {
         // A step frees units only before its first offer. The stock before this event is therefore the stock
         // after the step plus the units of this offer and of all later offers.
         let available = event.entry.product_and_quantity.as_ref().map_or(0, |(product, _)| {
-            let offers = access_events(remaining_events).filter(|later| later.list == event.list);
+            let offers = waiting_list_events(remaining_events).filter(|later| later.list == event.list);
             let offered: u64 = offers
                 .flat_map(|offer| &offer.entry.product_and_quantity)
                 .map(|units| u64::from(units.1))
@@ -135,7 +135,7 @@ impl AccessModel {
             return Err(format!("{event:?} does not match its reservation {hold:?}"));
         }
         let group = self.group(group_of_list(&event.list));
-        let counter = group.on_access_event(event, available, state.now())?;
+        let counter = group.on_waiting_list_event(event, available, state.now())?;
         // If the product needs no payment, the offer's reservation has already become an order.
         hold.iter().for_each(|hold| group.on_reservation_ended(hold));
         self.counters.push(counter);
@@ -143,7 +143,7 @@ impl AccessModel {
     }
 }
 
-fn access_events(events: &[Event]) -> impl Iterator<Item = &WaitingListEvent> {
+fn waiting_list_events(events: &[Event]) -> impl Iterator<Item = &WaitingListEvent> {
     events.iter().filter_map(|event| match &event.payload {
         EventPayload::WaitingList(access) => Some(&**access),
         _ => None,

@@ -1,28 +1,28 @@
-//! Raises the rules version: the version of the state machine with which all replicas apply later commands.
+//! Raises the state machine version: the version of the state machine with which all replicas apply later commands.
 
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
-use crate::types::command::ActivateRules;
+use crate::types::command::UpgradeStateMachine;
 use crate::types::{InvalidField, Refusal};
 
-pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ActivateRules) -> HandlerResult {
+pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &UpgradeStateMachine) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     // A replica that does not support the version would refuse here and diverge from the others. To prevent
     // that, such a replica exits before applying the batch.
-    if !(ctx.shard.rules_version..=ctx.shard.max_rules_version).contains(&command.version) {
-        return Err(Refusal::Invalid(InvalidField::Rules));
+    if !(ctx.shard.state_machine_version..=ctx.shard.max_state_machine_version).contains(&command.version) {
+        return Err(Refusal::Invalid(InvalidField::StateMachineVersion));
     }
     ctx.check_idempotency_key_unused()?;
-    if !ctx.is_rules_v2_active() && command.version >= 2 {
-        migrate_to_rules_v2(ctx.shard);
+    if !ctx.is_state_machine_v2() && command.version >= 2 {
+        migrate_to_state_machine_v2(ctx.shard);
     }
-    ctx.shard.rules_version = command.version;
+    ctx.shard.state_machine_version = command.version;
     OK_NO_RESPONSE
 }
 
 /// Moves the events out of the replicated state, and records the current time as the archiving time of
 /// products that are already archived.
-fn migrate_to_rules_v2(shard: &mut Shard) {
+fn migrate_to_state_machine_v2(shard: &mut Shard) {
     if shard.outbox.has_consumers() {
         let start = shard.journal_start_cursor();
         shard.outbox.change_journal(&mut shard.digest, |journal| journal.start_sequence = start);

@@ -7,7 +7,9 @@ use engine::waiting_lists::{
     EntryStatus, EntryView, JoinRequest, SaleModeKind, WaitingListCommand, WaitingListConflict,
     WaitingListName, WaitingListsView,
 };
-use engine::{BuyerId, Command, ConflictState, GroupId, LogDuration, Query, Refusal, Shard, ShardResponse};
+use engine::{
+    BuyerId, Command, ConflictState, DurationMillis, GroupId, Query, Refusal, Shard, ShardResponse,
+};
 use node::shard::request::ShardOp;
 
 use super::group_of;
@@ -16,15 +18,15 @@ use crate::check::value_history::ValueHistory;
 use crate::check::write_id::reserve_of_op;
 
 #[derive(Debug, Default)]
-pub(crate) struct AccessHistory {
+pub(crate) struct WaitingListHistory {
     entries: Vec<(WaitingListName, BuyerId, ValueHistory<Option<EntryView>>)>,
     groups: BTreeMap<GroupId, ValueHistory<WaitingListsView>>,
     /// The successful commands with their log indexes.
     pub(super) commands: Vec<(u64, WaitingListCommand)>,
 }
 
-impl AccessHistory {
-    /// Includes the buyer's entry in later calls of [`AccessHistory::record`].
+impl WaitingListHistory {
+    /// Includes the buyer's entry in later calls of [`WaitingListHistory::record`].
     pub(super) fn track(&mut self, list: &WaitingListName, buyer: &BuyerId) {
         if self.versions(list, buyer).is_none() {
             let mut versions = ValueHistory::default();
@@ -123,6 +125,6 @@ fn without_queue(entry: EntryView) -> EntryView {
 
 /// Clears `mean_slot_duration`, the mean duration of an admission, because it changes with every batch.
 fn without_slot_time(mut view: WaitingListsView) -> WaitingListsView {
-    view.queue.iter_mut().for_each(|queue| queue.mean_slot_duration = LogDuration(0));
+    view.queue.iter_mut().for_each(|queue| queue.mean_slot_duration = DurationMillis(0));
     view
 }

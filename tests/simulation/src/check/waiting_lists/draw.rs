@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use draw::{LocalBeacon, Manifest, Proof, Signature};
 use engine::waiting_lists::{DrawSettings, EntryStatus};
-use engine::{BuyerId, GroupId, LogTime};
+use engine::{BuyerId, GroupId, UnixMillis};
 
 use super::list::{ExpectedEntry, ListModel};
 
@@ -34,7 +34,7 @@ impl DrawModel {
     }
 
     /// Checks that entries can be added and withdrawn.
-    pub(super) fn check_open(&self, now: LogTime) -> Result<(), String> {
+    pub(super) fn check_open(&self, now: UnixMillis) -> Result<(), String> {
         let is_open = self.settings.opens_at <= Some(now) && now < self.settings.closes_at;
         if is_open { Ok(()) } else { Err(format!("an entry changed at {now:?}: {:?}", self.settings)) }
     }

@@ -7,15 +7,15 @@ use engine::command::SaveProduct;
 use engine::waiting_lists::{
     DrawPhase, DrawSettings, DrawView, QueuePatch, QueueSettings, SaleMode, SaleModeKind, WaitingListCommand,
 };
-use engine::{Command, LogDuration, LogTime, ProductDetails, Query, ShardResponse};
+use engine::{Command, DurationMillis, ProductDetails, Query, ShardResponse, UnixMillis};
 
-use super::{AccessSale, BUYERS_PER_SALE, SaleKind, buyer_id, into_response};
+use super::{BUYERS_PER_SALE, SaleKind, WaitingListSale, buyer_id, into_response};
 use crate::clients::client::SimClient;
 use crate::clients::operator::adjust_stock;
 
 /// Runs the operator until the clients are stopped and no draw still needs it to submit a signature.
-pub(in crate::clients) async fn run(client: SimClient, sale: Rc<AccessSale>) {
-    let operator = AccessOperator { client, sale };
+pub(in crate::clients) async fn run(client: SimClient, sale: Rc<WaitingListSale>) {
+    let operator = WaitingListOperator { client, sale };
     let (client, sale, mut round) = (&operator.client, &operator.sale, 0);
     // During a rolling upgrade, these commands are refused until every node supports them.
     while client.may_start_work() && !sale.is_ready.get() {
@@ -35,12 +35,12 @@ pub(in crate::clients) async fn run(client: SimClient, sale: Rc<AccessSale>) {
     }
 }
 
-struct AccessOperator {
+struct WaitingListOperator {
     client: SimClient,
-    sale: Rc<AccessSale>,
+    sale: Rc<WaitingListSale>,
 }
 
-impl AccessOperator {
+impl WaitingListOperator {
     /// Returns whether all products were created.
     async fn create_products(&self) -> bool {
         for product in &self.sale.products {
@@ -79,7 +79,7 @@ impl AccessOperator {
                 SaleMode::Draw(DrawSettings {
                     opens_at: rng.percent_chance(50).then(|| self.random_future_time(0, 1_000)),
                     closes_at,
-                    beacon: self.sale.beacon.round_at_or_after(closes_at.after(LogDuration(200))),
+                    beacon: self.sale.beacon.round_at_or_after(closes_at.after(DurationMillis(200))),
                     offer_duration: rng.percent_chance(50).then(|| self.random_duration()),
                     message: None,
                 })
@@ -171,11 +171,11 @@ impl AccessOperator {
         draw.settings.beacon.due_at.0 <= self.client.unix_millis()
     }
 
-    fn random_future_time(&self, min_ms: u64, max_ms: u64) -> LogTime {
-        LogTime(self.client.unix_millis() + self.client.rng.in_range(min_ms..=max_ms))
+    fn random_future_time(&self, min_ms: u64, max_ms: u64) -> UnixMillis {
+        UnixMillis(self.client.unix_millis() + self.client.rng.in_range(min_ms..=max_ms))
     }
 
-    fn random_duration(&self) -> LogDuration {
-        LogDuration(self.client.rng.in_range(1_000..=2_500))
+    fn random_duration(&self) -> DurationMillis {
+        DurationMillis(self.client.rng.in_range(1_000..=2_500))
     }
 }

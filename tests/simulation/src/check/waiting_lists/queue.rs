@@ -2,7 +2,7 @@
 //! reserve for a limited time, and normally occupies one of the queue's `max_active` slots.
 
 use engine::waiting_lists::{EntryStatus, QueuePatch, QueueSettings};
-use engine::{BuyerId, LogTime};
+use engine::{BuyerId, UnixMillis};
 
 use super::list::{EntryRank, ExpectedEntry, ListModel};
 
@@ -25,7 +25,7 @@ impl QueueModel {
         }
     }
 
-    pub(super) fn is_before_opening(&self, now: LogTime) -> bool {
+    pub(super) fn is_before_opening(&self, now: UnixMillis) -> bool {
         self.settings.opens_at.is_some_and(|opens_at| now < opens_at)
     }
 
@@ -41,7 +41,7 @@ impl QueueModel {
     }
 
     /// Gives the buyer a place, unless they already have one.
-    pub(super) fn join(&mut self, buyer: &BuyerId, now: LogTime, number: u64) {
+    pub(super) fn join(&mut self, buyer: &BuyerId, now: UnixMillis, number: u64) {
         if matches!(self.places.status_of(buyer), None | Some(EntryStatus::Expired)) {
             let rank =
                 if self.is_before_opening(now) { EntryRank::Random } else { EntryRank::InOrder(number) };
@@ -49,7 +49,7 @@ impl QueueModel {
         }
     }
 
-    pub(super) fn shuffle(&mut self, now: LogTime) -> Result<(), String> {
+    pub(super) fn shuffle(&mut self, now: UnixMillis) -> Result<(), String> {
         if std::mem::replace(&mut self.is_shuffled, true) || self.is_before_opening(now) {
             return Err("the queue was shuffled again or before its opening".to_owned());
         }
@@ -60,8 +60,8 @@ impl QueueModel {
     pub(super) fn admit_by_operator(
         &mut self,
         buyer: &BuyerId,
-        until: Option<LogTime>,
-        now: LogTime,
+        until: Option<UnixMillis>,
+        now: UnixMillis,
         number: u64,
     ) {
         let starts_at = self.settings.opens_at.unwrap_or(now).max(now);
@@ -78,7 +78,7 @@ impl QueueModel {
     }
 
     /// Checks an admission event. Returns the place's rank.
-    pub(super) fn on_admission(&mut self, buyer: &BuyerId, now: LogTime) -> Result<EntryRank, String> {
+    pub(super) fn on_admission(&mut self, buyer: &BuyerId, now: UnixMillis) -> Result<EntryRank, String> {
         if self.awaiting_admission_event.extract_if(.., |other| other == buyer).count() > 0 {
             return Ok(self.places.entries[buyer].rank);
         }
@@ -104,7 +104,7 @@ impl QueueModel {
     /// `awaits_stock` is true, and becomes `Expired` in all other cases.
     pub(super) fn expire_admissions(
         &mut self,
-        now: LogTime,
+        now: UnixMillis,
         is_done: impl Fn(&BuyerId) -> bool,
         awaits_stock: impl Fn() -> bool,
     ) -> Vec<&'static str> {

@@ -1,4 +1,4 @@
-//! Activates a new rules version (a version of the state machine's logic) in a shard once every member
+//! Activates a new state machine version (a version of the state machine's logic) in a shard once every member
 //! supports it.
 //!
 //! A leader that supports a newer version queries the other members and commits the activation to the log.
@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::command::ActivateRules;
-use engine::{Command, LogTime, codec};
+use engine::command::UpgradeStateMachine;
+use engine::{Command, UnixMillis, codec};
 use futures_util::future::join_all;
 use raft::peer::{Error, PeerPool, Refusal};
 use raft::types::NodeId;
@@ -30,32 +30,34 @@ const BACKOFF_MAX: Duration = Duration::from_secs(2);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Upgrades every shard that this node leads as soon as possible, until `stop` is cancelled.
-/// `max_rules_version` is this node's newest rules version. No requests are sent for a shard that already
+/// `max_state_machine_version` is this node's newest state machine version. No requests are sent for a shard that already
 /// runs it.
 pub(crate) async fn run(
     replicas: Replicas,
     peers: PeerPool,
-    max_rules_version: u16,
+    max_state_machine_version: u16,
     stop: CancellationToken,
 ) {
-    stop.run_until_cancelled(replicas.run_for_each(|replica| upgrade(replica, &peers, max_rules_version)))
-        .await;
+    stop.run_until_cancelled(
+        replicas.run_for_each(|replica| upgrade(replica, &peers, max_state_machine_version)),
+    )
+    .await;
 }
 
-/// Returns once the shard runs version `max_rules_version`. Tries to activate it whenever this node leads the
+/// Returns once the shard runs version `max_state_machine_version`. Tries to activate it whenever this node leads the
 /// shard.
-async fn upgrade(replica: Arc<Replica>, peers: &PeerPool, max_rules_version: u16) {
+async fn upgrade(replica: Arc<Replica>, peers: &PeerPool, max_state_machine_version: u16) {
     let (mut leader_info, mut backoff) = (replica.leader_info.clone(), BACKOFF_MIN);
     while leader_info.wait_for(Option::is_some).await.is_ok()
-        && replica.stats.active_rules_version() < max_rules_version
+        && replica.stats.active_state_machine_version() < max_state_machine_version
     {
-        try_upgrade(&replica, peers, max_rules_version).await;
+        try_upgrade(&replica, peers, max_state_machine_version).await;
         sleep(backoff).await;
         backoff = (backoff * 2).min(BACKOFF_MAX);
     }
 }
 
-async fn try_upgrade(replica: &Replica, peers: &PeerPool, max_rules_version: u16) {
+async fn try_upgrade(replica: &Replica, peers: &PeerPool, max_state_machine_version: u16) {
     let (own_id, members) = (*replica.raft.node_id(), replica.membership.get());
     if members.log_index.is_none() {
         return;
@@ -68,22 +70,22 @@ async fn try_upgrade(replica: &Replica, peers: &PeerPool, max_rules_version: u16
     let Some(versions) = join_all(requests).await.into_iter().collect::<Option<BTreeMap<_, _>>>() else {
         return;
     };
-    let agreed_version = versions.values().copied().fold(max_rules_version, u16::min);
-    let (shard, active_version) = (replica.shard, replica.stats.active_rules_version());
+    let agreed_version = versions.values().copied().fold(max_state_machine_version, u16::min);
+    let (shard, active_version) = (replica.shard, replica.stats.active_state_machine_version());
     if agreed_version > active_version {
         activate(replica, agreed_version).await;
-    } else if replica.stats.set_agreed_rules_version(agreed_version) {
+    } else if replica.stats.set_agreed_state_machine_version(agreed_version) {
         info!(
             %shard,
-            "this node supports rules version {max_rules_version}, but version {active_version} stays active until all nodes \
+            "this node supports rules version {max_state_machine_version}, but version {active_version} stays active until all nodes \
              support a newer one; peer versions by node: {versions:?}"
         );
     }
 }
 
-/// Returns the newest rules version that `node` supports, or `None` if it does not respond.
+/// Returns the newest state machine version that `node` supports, or `None` if it does not respond.
 async fn fetch_version(peers: &PeerPool, node: NodeId, deadline: Instant) -> Option<u16> {
-    match peers.call(node, 0, call::RULES_VERSION, Vec::new().into(), deadline).await {
+    match peers.call(node, 0, call::STATE_MACHINE_VERSION, Vec::new().into(), deadline).await {
         Ok(response) => codec::decode(&response).ok(),
         // Releases that support only version 1 do not have this call.
         Err(Error::Refused { refusal: Refusal::UnknownCallKind, .. }) => Some(1),
@@ -96,19 +98,19 @@ async fn activate(replica: &Replica, version: u16) {
     let leader_info = replica.leader_info.borrow().clone();
     let Some(leader_info) = leader_info else { return };
     let request = LeaderRequest {
-        op: ShardOp::Command(Command::ActivateRules(ActivateRules { version }), None),
+        op: ShardOp::Command(Command::UpgradeStateMachine(UpgradeStateMachine { version }), None),
         leader_term: leader_info.leader_term,
         sent_at: leader_info.clock.now(ClockReading::now()),
         // No deadline: older releases exit when they reach this entry, even if it has expired. With a
         // deadline, they could exit although the version was never activated.
-        not_after: LogTime::NEVER,
+        not_after: UnixMillis::NEVER,
     };
     let (reply_to, response) = ReplyTo::local();
     if replica.inbox.push_request(request, reply_to).is_err() {
         return;
     }
     if let Ok(LeaderReply::Done { .. }) = response.await {
-        replica.stats.set_agreed_rules_version(version);
+        replica.stats.set_agreed_state_machine_version(version);
         let shard = replica.shard;
         info!(%shard, "rules version {version} is active; older flashsale releases can no longer run this shard");
     }

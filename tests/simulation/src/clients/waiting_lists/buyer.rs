@@ -10,7 +10,7 @@ use engine::waiting_lists::{
 use engine::{Command, Query, ShardResponse};
 use node::shard::request::ShardOp;
 
-use super::{AccessSale, SaleKind, buyer_id, into_response};
+use super::{SaleKind, WaitingListSale, buyer_id, into_response};
 use crate::clients::buyer::Buyer;
 use crate::clients::catalog::SimProduct;
 use crate::clients::client::{SimClient, into_reservation};
@@ -25,7 +25,7 @@ const LEAVE_PERCENT: u64 = 5;
 const FINAL_LEAVE_PERCENT: u64 = 60;
 
 /// Runs a buyer until the clients are stopped.
-pub(in crate::clients) async fn run(client: SimClient, sale: Rc<AccessSale>, number: u64) {
+pub(in crate::clients) async fn run(client: SimClient, sale: Rc<WaitingListSale>, number: u64) {
     let buyer = Buyer { id: buyer_id(&sale, number), client };
     let (client, mut round) = (&buyer.client, 0);
     while client.may_start_work() {
@@ -50,7 +50,7 @@ pub(in crate::clients) async fn run(client: SimClient, sale: Rc<AccessSale>, num
 struct PurchaseAttempt<'a> {
     buyer: &'a Buyer,
     client: &'a SimClient,
-    sale: &'a AccessSale,
+    sale: &'a WaitingListSale,
     product: &'a SimProduct,
     round: u64,
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use engine::limits::{RECORD_RETENTION, WAITING_LIST_RETENTION};
 use engine::waiting_lists::{DrawTicket, EntryStatus, EntryView};
-use engine::{BuyerId, LogTime, ProductId, ReservationId};
+use engine::{BuyerId, ProductId, ReservationId, UnixMillis};
 
 /// An entry's priority: lower ranks are served first. The number in a variant is a sequence number that
 /// increases in log order.
@@ -25,18 +25,18 @@ pub(super) enum EntryRank {
 pub(super) struct ExpectedEntry {
     pub(super) rank: EntryRank,
     pub(super) status: EntryStatus,
-    pub(super) joined_at: LogTime,
+    pub(super) joined_at: UnixMillis,
     pub(super) product_and_quantity: Option<(ProductId, u32)>,
     pub(super) ticket: Option<DrawTicket>,
     pub(super) reservation: Option<ReservationId>,
     /// When the buyer's admission from the queue expires.
-    pub(super) expires_at: Option<LogTime>,
+    pub(super) expires_at: Option<UnixMillis>,
 }
 
 impl ExpectedEntry {
     pub(super) fn waiting(
         rank: EntryRank,
-        joined_at: LogTime,
+        joined_at: UnixMillis,
         product_and_quantity: Option<(ProductId, u32)>,
     ) -> ExpectedEntry {
         let status = EntryStatus::Waiting;
@@ -55,7 +55,7 @@ impl ExpectedEntry {
         self.product_and_quantity.as_ref().map_or(1, |(_, quantity)| u64::from(*quantity))
     }
 
-    fn may_be_purged(&self, now: LogTime) -> bool {
+    fn may_be_purged(&self, now: UnixMillis) -> bool {
         let is_kept_long = self.status == EntryStatus::Waiting || self.ticket.is_some();
         now >= self.joined_at.after(if is_kept_long { WAITING_LIST_RETENTION } else { RECORD_RETENTION })
     }
@@ -108,7 +108,7 @@ impl ListModel {
     /// entries that the shard has purged after their retention period.
     pub(super) fn compare_with_shard(
         &mut self,
-        now: LogTime,
+        now: UnixMillis,
         find: impl Fn(&BuyerId) -> Option<EntryView>,
     ) -> Result<(), String> {
         self.entries.retain(|buyer, entry| !entry.may_be_purged(now) || find(buyer).is_some());

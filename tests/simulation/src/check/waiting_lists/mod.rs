@@ -2,7 +2,7 @@
 //! kinds of list "access", because they decide which buyers may take units.
 //!
 //! A model derives the expected lists from the logged commands and the events, and is compared with the shard
-//! after each command. [`AccessHistory`] checks the clients' results against the same log. Together they show
+//! after each command. [`WaitingListHistory`] checks the clients' results against the same log. Together they show
 //! that if one join was acknowledged before a second join began, the first is served first.
 
 mod draw;
@@ -17,28 +17,28 @@ mod tests;
 use ::draw::LocalBeacon;
 use engine::waiting_lists::{EntryStatus, WaitingListName};
 use engine::{
-    Batch, BuyerId, Command, Event, GroupId, INITIAL_RULES_VERSION, Outcome, ProductId, Proposal, Shard,
-    ShardId,
+    Batch, BuyerId, Command, Event, GroupId, INITIAL_STATE_MACHINE_VERSION, Outcome, ProductId, Proposal,
+    Shard, ShardId,
 };
 
 use self::group::GroupModel;
-use self::history::AccessHistory;
-use self::model::AccessModel;
+use self::history::WaitingListHistory;
+use self::model::WaitingListModel;
 
-pub(crate) struct AccessCheck {
+pub(crate) struct WaitingListCheck {
     /// A copy of the shard. It applies one command at a time, so that each event can be attributed to its
     /// command.
     state: Shard,
-    model: AccessModel,
-    pub(super) history: AccessHistory,
+    model: WaitingListModel,
+    pub(super) history: WaitingListHistory,
 }
 
-impl AccessCheck {
-    pub(super) fn new(shard: ShardId, beacon: LocalBeacon) -> AccessCheck {
-        AccessCheck {
+impl WaitingListCheck {
+    pub(super) fn new(shard: ShardId, beacon: LocalBeacon) -> WaitingListCheck {
+        WaitingListCheck {
             state: Shard::new(shard),
-            model: AccessModel::new(beacon),
-            history: AccessHistory::default(),
+            model: WaitingListModel::new(beacon),
+            history: WaitingListHistory::default(),
         }
     }
 
@@ -52,7 +52,7 @@ impl AccessCheck {
                 (Some(_), _) if events.is_empty() => continue,
                 _ => None,
             };
-            if command.is_some() && batch.rules_version == INITIAL_RULES_VERSION {
+            if command.is_some() && batch.state_machine_version == INITIAL_STATE_MACHINE_VERSION {
                 return Err(format!("{command:?} was applied under the initial rules version"));
             }
             let checked = self.model.on_step(index, command, &events, &self.state);
