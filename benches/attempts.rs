@@ -1,4 +1,6 @@
-//! `cargo bench --bench attempts -- OPTIONS` runs `compare attempts OPTIONS`.
+//! Measures the cost of refusing a reservation request for a sold-out product.
+//!
+//! `cargo bench --bench attempts -- OPTIONS` runs the `attempts` scenario of the benchmark program `compare`.
 
 #[path = "shared/compare.rs"]
 mod compare;

@@ -1,10 +1,10 @@
-//! Measures the CPU time that an open operator console (the web UI) adds to a sale. The target is at most
-//! 1.03 times the CPU time of the sale alone.
+//! Measures the CPU time that an open operator console (the web UI) adds to a sale. With the console open, a
+//! sale should use at most 1.03 times as much CPU time as without it.
 //!
 //! Reservation requests arrive at a fixed rate, and one in 1,000 is granted. Rounds alternate between the
-//! sale alone and the sale with a client that repeats the requests of the console's live page. CPU time is
-//! the sum over the three nodes. The console's cost does not depend on the rate, so a slower sale gives a
-//! higher ratio.
+//! sale alone and the sale with a client that polls as the console's live statistics page does. CPU time is
+//! summed over the cluster's three nodes. The console's cost does not depend on the request rate, so a lower
+//! rate gives a higher ratio.
 //!
 //! Run with `cargo bench --bench console`. After `--`, `--help` lists the options.
 
@@ -20,7 +20,7 @@ use harness::{
 use reqwest::header::{COOKIE, SET_COOKIE};
 use serde_json::json;
 
-/// The only request that the console's live page repeats, once a second.
+/// The only path that the console's live statistics page polls. It polls once a second.
 const POLL_PATH: &str = "/v1/stats";
 const SESSION_HEADER: &str = "flashsale-session";
 const CPU_RATIO_MAX: f64 = 1.03;
@@ -73,7 +73,7 @@ fn main() {
     // Whole seconds, so that every round has the same number of polls.
     let seconds = http.run.round_duration().as_secs().max(1);
     let mut clients = HttpClients::connect(&cluster.addresses, http.connections);
-    // Sell out the sample product.
+    // Reserve the product that the cluster starts with until it is sold out and every request is refused.
     while clients.run_closed_loop(Duration::from_secs(1), STATUS_REFUSED).unexpected_count > 0 {}
     let console = ConsoleSession::sign_in(&cluster);
 
@@ -105,7 +105,7 @@ fn main() {
 fn report(closed: &[f64], open: &[f64], as_json: bool) {
     let [closed_ms, open_ms] = [closed, open].map(|rounds| min_median_max(rounds, |cpu| *cpu));
     let ratios = ratio_min_median_max(open, closed, |cpu| *cpu);
-    // The sums include the rare, expensive polls that a median would leave out.
+    // Compare sums rather than medians, because a median would leave out the rare, expensive polls.
     let total_ratio = open.iter().sum::<f64>() / closed.iter().sum::<f64>();
     if as_json {
         let result = json!({

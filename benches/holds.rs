@@ -1,4 +1,5 @@
-//! `cargo bench --bench holds -- OPTIONS` runs `compare holds OPTIONS`.
+//! Benchmarks the creation of holds (unpaid reservations). `cargo bench --bench holds -- OPTIONS` runs the
+//! `holds` scenario of the `compare` program in `benches/harness`, and passes `OPTIONS` to it.
 
 #[path = "shared/compare.rs"]
 mod compare;

@@ -2,8 +2,8 @@
 //!
 //! Starts three nodes with three shards and reports each node's CPU time as a percentage of one core.
 //!
-//! Run with `cargo bench --bench idle`. After `--`, `--quick` runs a smoke test and `--json` prints one JSON
-//! object.
+//! Run with `cargo bench --bench idle`. Append `-- --quick` for a short smoke test, or `-- --json` to print
+//! the results as one JSON object.
 
 #![allow(clippy::print_stdout, reason = "benchmarks print results")]
 

@@ -1,10 +1,10 @@
 //! Checks that the duration of `product import` grows linearly with the number of rows.
 //!
-//! Imports 10,000 and 100,000 Shopify rows, each into a new three-node cluster, and then again with new
-//! prices. Linear growth gives a ratio of 10.
+//! Imports Shopify CSV files of 10,000 and 100,000 rows, each into a new three-node cluster. Each file is
+//! then imported again with new prices. With linear growth, the larger file takes 10 times as long.
 //!
-//! Run with `cargo bench --bench import`. After `--`, `--quick` uses a hundredth of the rows and `--json`
-//! prints one JSON object.
+//! Run with `cargo bench --bench import`. Append `-- --quick` to use a hundredth of the rows, or `-- --json`
+//! to print one JSON object.
 
 #![allow(clippy::print_stdout, reason = "benchmarks print results")]
 
@@ -14,7 +14,8 @@ use clap::Parser;
 use harness::{RunOptions, ServerProcess, binary_under_test, min_median_max};
 use serde_json::json;
 
-/// For each phase, its label in the import's summary and the product price that it imports.
+/// The two imports of each file. Each pair is the word that `product import` prints in its summary, and the
+/// price to import.
 const PHASES: [(&str, &str); 2] = [("created", "19.99"), ("updated", "17.99")];
 
 fn main() {

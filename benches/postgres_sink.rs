@@ -1,8 +1,8 @@
-//! Measures how fast the PostgreSQL sink (the event exporter) writes a backlog, compared with one INSERT per
-//! transaction.
+//! Measures how fast the PostgreSQL sink (the event exporter) writes a backlog of events. The baseline writes
+//! each event with one INSERT in its own transaction.
 //!
-//! Both write the events of the same sale (a hold, its payment and its order for each buyer) to the same
-//! tables of a private server with default settings, over one connection.
+//! Both write the same events: a reservation, its payment and its order for each buyer. Both use one
+//! connection and the same tables, on a temporary PostgreSQL server with default settings.
 //!
 //! Run with `cargo bench --bench postgres_sink`. After `--`, `--quick` uses a fiftieth of the orders and
 //! `--json` prints one JSON object.
@@ -37,7 +37,8 @@ const INSERT_ORDER: &str = "INSERT INTO flashsale.orders (id, reservation_id, pr
         cluster, shard)
     VALUES ($1::text::uuid, $2::text::uuid, $3, $4, $5::text::jsonb, $6, $7, 'confirmed', 'external', 2, 0, 2000, 0,
         'eur', now(), 'main', 0)";
-/// Holds that are open at once. With this many, a hold and its payment are never in the same batch.
+/// Number of unpaid reservations that exist at once. With this many, the sink never writes a reservation and
+/// its payment in the same batch.
 const OPEN_HOLDS: usize = 5_000;
 
 #[tokio::main]

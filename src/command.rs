@@ -15,7 +15,7 @@ use crate::{
 /// Sells limited stock under heavy load, without overselling or duplicate orders, even when nodes fail.
 ///
 /// Run `flashsale demo` for a demonstration, `flashsale up` for a local cluster, or `flashsale serve` on each
-/// machine for production. Failover needs at least three.
+/// machine for production. Failover needs at least three machines.
 #[derive(Debug, Parser)]
 #[command(name = "flashsale", version, max_term_width = 100, disable_help_subcommand = true)]
 pub(crate) struct CommandLine {
@@ -26,7 +26,7 @@ pub(crate) struct CommandLine {
     log_format: logging::LogFormat,
 }
 
-// A doc comment on a variant would replace the help text of its `Args` type.
+// Variants that wrap an `Args` type have no doc comment, because it would replace that type's help text.
 #[derive(Debug, Subcommand)]
 enum Command {
     Demo(demo::Args),

@@ -1,7 +1,8 @@
-//! `flashsale draw verify`: checks the proof of a draw (lottery) offline.
+//! `flashsale draw verify`: checks offline that a lottery draw chose its winners fairly.
 //!
-//! A draw first publishes its commitment, a hash of its entries and stock. A later signature from a beacon (a
-//! public source of randomness, which signs numbered rounds) then determines the winners.
+//! The server first publishes a commitment, which is a hash of the draw's entries and stock. A public
+//! randomness beacon, such as drand, signs numbered rounds on a fixed schedule. Its signature of a later
+//! round determines the winners. The proof is a JSON document from which the draw can be repeated.
 
 use std::fmt;
 use std::fs::File;
@@ -16,10 +17,10 @@ use serde::Serialize;
 
 use crate::output;
 
-/// Maximum size of a proof file. It is about twice the size of a proof with 2 million entries that have the
-/// longest product ids and all win.
+/// Maximum size of a proof file. It is about twice the size of a worst-case proof, in which 2 million entries
+/// all win and all have product ids of the maximum length.
 const PROOF_BYTES_MAX: u64 = 1 << 30;
-/// Maximum size of the beacon description that `--chain` names.
+/// Maximum size of the file given with `--chain`, which describes a beacon.
 const CHAIN_BYTES_MAX: u64 = 1 << 16;
 
 /// Checks the proof of a draw, without contacting a server.

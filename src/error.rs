@@ -36,6 +36,7 @@ pub(crate) enum CliError {
 
 /// Exit code for a runtime failure.
 const EXIT_FAILURE: u8 = 1;
+/// Exit code for invalid usage or configuration.
 pub(crate) const EXIT_USAGE: u8 = 2;
 
 impl CliError {

@@ -1,4 +1,4 @@
-//! The `tracing` subscriber: logs to stderr, filtered by `RUST_LOG`, and passes sampled spans to OpenTelemetry.
+//! Sets up `tracing`. Logs are filtered by `RUST_LOG` and go to stderr; sampled spans go to OpenTelemetry.
 
 use std::fmt;
 
@@ -27,8 +27,9 @@ pub(crate) enum LogFormat {
 
 /// The filter used when `RUST_LOG` is unset.
 ///
-/// openraft warns on every failed heartbeat, although the peer connections already log each outage and
-/// recovery once. The payment simulator logs every injected fault.
+/// openraft's warnings are hidden, because it warns on every failed heartbeat and our Raft transport already
+/// logs each outage and recovery once. The payment simulator's `info` lines are hidden, because it logs every
+/// injected fault.
 const DEFAULT_FILTER: &str = "info,openraft=error,simulator=warn";
 
 /// Installs the global subscriber.
@@ -60,8 +61,8 @@ where
         .with_target(false)
         .with_threads(false)
         .with_tracked_inactivity(false);
-    // Each layer has its own filter: `RUST_LOG` does not affect the export, and exported spans are not
-    // logged. The level hints let `tracing` skip a disabled log statement with one cheap check.
+    // Each layer has its own filter, so `RUST_LOG` does not affect the spans exported to OpenTelemetry, and
+    // those spans are not logged. The level hints let `tracing` skip a disabled log statement cheaply.
     let only_spans =
         filter_fn(|metadata| metadata.target() == traces::TARGET).with_max_level_hint(Level::INFO);
     let except_spans =
@@ -70,7 +71,8 @@ where
     tracing_subscriber::registry().with(logs).with(spans.with_filter(only_spans)).into()
 }
 
-/// Looks up the global tracer provider for each span, because it is installed after the subscriber.
+/// A tracer that looks up the global tracer provider anew for each span. The provider is not yet installed
+/// when the subscriber is built.
 struct GlobalTracer;
 
 impl Tracer for GlobalTracer {

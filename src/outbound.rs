@@ -42,8 +42,8 @@ pub(crate) fn base_client_builder(tls: ClientConfig) -> ClientBuilder {
         .retry(reqwest::retry::never())
 }
 
-/// Returns a builder for calls to a service outside the cluster. The system's root certificates are loaded
-/// only if the service `uses_tls`, so that a host without root certificates can still use plain HTTP.
+/// Returns a builder for calls to a service outside the cluster. The system's root certificates are required
+/// only if `uses_tls` is set, so that a host without them can still use plain HTTP.
 fn external_client_builder(uses_tls: bool, proxy: Option<&Proxy>) -> Result<ClientBuilder, Error> {
     let roots = match (uses_tls, proxy) {
         (true, _) => system_roots().ok_or(Error::NoRootCertificates)?,
@@ -70,7 +70,8 @@ pub(crate) fn discovery_client(url: &Uri, proxy: Option<&Proxy>) -> Result<reqwe
         .build()?)
 }
 
-/// Sends `request` and reads a response of at most `bytes_max`. The error is the root cause, for the log.
+/// Sends `request` and reads a response body of at most `bytes_max` bytes. On failure, returns the message of
+/// the root cause, for the caller to log.
 pub(crate) async fn send_with_response_limit(
     request: RequestBuilder,
     bytes_max: usize,

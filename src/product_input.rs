@@ -1,4 +1,5 @@
-//! Parsers and limits shared by the `product` commands and the node's import preview.
+//! Parsers and limits for product data. The CLI's `product` commands use them, and so does the server when it
+//! previews a catalog import.
 
 use catalog::{ChargeLimits, StockMeaning};
 use jiff::Timestamp;

@@ -1,4 +1,4 @@
-//! Unix signals.
+//! Handles the Unix signals that stop the process.
 
 use std::io::{self, Read};
 
@@ -41,7 +41,7 @@ pub(crate) fn shutdown_signal() -> Result<impl Future<Output = ()>, Error> {
 /// Ignores SIGXFSZ, so that a write past the file size limit (`ulimit -f`) returns an error, as on a full
 /// disk, instead of silently killing the process.
 ///
-/// Must not be called from within a runtime.
+/// Must not be called from within a tokio runtime.
 pub(crate) fn ignore_sigxfsz() -> Result<(), Error> {
     // tokio replaces the default signal action for the rest of the process, even after the stream is dropped.
     let runtime = Builder::new_current_thread().enable_io().build()?;
@@ -51,8 +51,8 @@ pub(crate) fn ignore_sigxfsz() -> Result<(), Error> {
 
 /// Spawns a thread that sends SIGTERM to this process when its parent exits.
 ///
-/// The parent holds the write end of stdin. A killed parent cannot signal its children, but the kernel still
-/// closes its pipes.
+/// The thread waits for the end of stdin, so the parent must hold the write end of that pipe. A killed parent
+/// cannot signal its children, but the kernel still closes its pipes.
 pub(crate) fn terminate_with_parent() {
     std::thread::spawn(|| {
         let mut stdin = io::stdin().lock();

@@ -1,7 +1,7 @@
 //! Measures how long a shard is unavailable after its leader is killed or shut down gracefully.
 //!
-//! A client sends back-to-back requests to the other two nodes of a cluster with default timeouts. The outage
-//! is the longest gap between two responses that grant or refuse a request.
+//! The cluster has three nodes and default timeouts. A client sends back-to-back reservation requests to the
+//! two followers. The outage is the longest gap between two responses that grant or refuse a request.
 //!
 //! Run with `cargo bench --bench failover`. After `--`, `--times 3` sets the number of repetitions and
 //! `--json` prints one JSON object.
@@ -52,7 +52,7 @@ async fn shut_down(cluster: &mut Cluster, node: u64) {
     assert!(status.success(), "graceful shutdown failed: {status}");
 }
 
-/// Stops the product's leader, measures the outage and restarts the node.
+/// Stops the leader of the product's shard, measures the outage and restarts the node.
 async fn measure_outage(
     cluster: &mut Cluster,
     product: &Product,

@@ -1,7 +1,4 @@
 //! A client that detects outages by sending requests back to back.
-//!
-//! A response is definite if it grants or refuses the request, unlike a 503 (not executed) or a 504 (outcome
-//! unknown).
 
 use std::time::{Duration, Instant};
 
@@ -16,7 +13,8 @@ pub(crate) struct OutageProbe {
 }
 
 impl OutageProbe {
-    /// Starts sending requests to `nodes` and waits for the first definite response.
+    /// Starts sending requests to `nodes` and waits for the first definite response. A response is definite
+    /// if it grants or refuses the request, unlike a 503 (not executed) or a 504 (outcome unknown).
     pub(crate) async fn start(api: Api, nodes: [u64; 2], product: &str) -> OutageProbe {
         let (stop_tx, stop_rx) = oneshot::channel();
         let (ready_tx, ready_rx) = oneshot::channel();
@@ -53,7 +51,8 @@ async fn run(
         }
         let now = Instant::now();
         longest_gap = longest_gap.max(now - last_response_at.replace(now).unwrap_or(now));
-        // The receiver may have been dropped.
+        // Signal the first response to `start`. The send fails only if `start` was cancelled, so ignore the
+        // result.
         ready_tx.take().map(|ready_tx| ready_tx.send(()));
         if should_stop {
             return longest_gap;

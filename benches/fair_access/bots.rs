@@ -1,10 +1,10 @@
-//! Measures the share of the units that bots get in each mode: open sale, queue and draw (lottery). Each
-//! buyer may get one unit.
+//! Measures the share of the stock that bots get in three kinds of sale: an open sale, a queue (waiting room)
+//! and a lottery draw. Each buyer may get one unit.
 //!
-//! Bots arrive first. They join again, poll and try to reserve without pause, and ignore rate limits. Humans
-//! join once, poll at the given interval, and reserve when they are admitted. Everyone is present before the
-//! opening. Per-address rate limits and challenges are off, as if each bot had its own address and solved
-//! them for free.
+//! Bots join the queue or draw first. They then rejoin, poll and try to reserve without pause, and ignore
+//! rate limits. Humans join once, poll as often as the server suggests, and reserve when they are admitted.
+//! All buyers arrive before the sale opens. Per-address rate limits and anti-bot challenges are off, as if
+//! each bot had its own address and solved challenges for free.
 
 use std::cell::{Cell, RefCell};
 use std::cmp::Reverse;
@@ -20,15 +20,16 @@ use serde_json::{Value, json};
 use crate::connection::{Connection, RequestTemplate, distribute_requests, run_on_each_connection};
 use crate::fixture::{ClusterFixture, DISTANT_OPENING_DELAY, format_rfc3339, json_f64, time_until};
 
-/// Connections of all bots together. Each is always busy, so the bots send about 90% of the requests or more.
+/// Connections of all bots together. Each is always busy, so the bots send roughly 90% or more of all
+/// requests.
 const BOT_CONNECTIONS: usize = 800;
 const HUMAN_CONNECTIONS: usize = 24;
-/// Time from the last arrival to the opening.
+/// Time from the last buyer's arrival until the sale opens.
 const OPENING_DELAY: Duration = Duration::from_secs(2);
 /// The time that a human takes to react to the opening of an open sale.
 const REACTION_MS: Range<u64> = 200..2_000;
-/// How long a buyer who is admitted from the queue may reserve. The humans' poll interval is at most a third
-/// of this time.
+/// How long a buyer who is admitted from the queue may reserve. The server suggests a poll interval of at
+/// most a third of this time.
 const ADMISSION_SECONDS: u64 = 60;
 /// How long a connection sleeps when no buyer is due.
 const IDLE_SLEEP: Duration = Duration::from_millis(10);
@@ -45,7 +46,6 @@ enum TurnOutcome {
 struct BuyerPool {
     /// Each buyer's next turn, as (due time, buyer, number of earlier turns).
     next_turns: RefCell<BinaryHeap<Reverse<(Instant, u64, u32)>>>,
-    /// The units that these buyers have got.
     units_won: Cell<u64>,
 }
 
@@ -90,7 +90,7 @@ impl BuyerPool {
     }
 }
 
-/// A sale of `units` to `buyer_count` buyers. The buyers with numbers below `bots` are the bots.
+/// A sale of `units` to `buyer_count` buyers. The buyers with numbers below `bot_count` are the bots.
 struct BotScenario {
     fixture: ClusterFixture,
     buyer_count: u64,
@@ -137,8 +137,8 @@ impl BotScenario {
     /// Runs the sale with a queue. Returns the result, and the time that all buyers took to join.
     async fn run_queue_sale(&self) -> (Value, Duration) {
         let group = &self.fixture.add_product("queue", self.units, json!({ "payment": "none" })).await;
-        // The last buyers to be admitted race for the last units, so more simultaneous admissions favour the
-        // bots.
+        // Admit a tenth as many buyers at a time as there are units. A higher limit would favour the bots,
+        // because the last buyers to be admitted race for the last units.
         let set_opening = |delay| {
             self.fixture.set_queue(group, self.units / 10, ADMISSION_SECONDS, SystemTime::now() + delay)
         };
@@ -173,8 +173,8 @@ impl BotScenario {
         tokio::join!(self.run_until_sold_out("queue", Some(&join), bot, human), operator)
     }
 
-    /// Runs the sale as a draw. A draw's closing time cannot be moved, so it is estimated from the queue's
-    /// `arrival_time`.
+    /// Runs the sale as a lottery draw. Its closing time cannot be changed later, so it is estimated from
+    /// `arrival_time`, the time that all buyers took to join the queue in the previous sale.
     async fn run_draw_sale(&self, arrival_time: Duration) -> Value {
         let group = &self.fixture.add_product("draw", self.units, json!({ "payment": "none" })).await;
         let closes_at = SystemTime::now() + arrival_time.mul_f64(1.5) + OPENING_DELAY;
@@ -205,7 +205,8 @@ impl BotScenario {
         result
     }
 
-    /// Runs both crowds until they have all units. Every bot sends `join` before the first human arrives.
+    /// Runs the bots and the humans until all units are sold. Every bot sends `join` before any human
+    /// arrives.
     async fn run_until_sold_out(
         &self,
         mode: &str,

@@ -1,4 +1,5 @@
-//! A minimal HTTP client for buyers. It shares the machine with the nodes, so it does as little as possible.
+//! A minimal HTTP client for simulated buyers. It runs on the same machine as the servers that it measures,
+//! so it does as little as possible.
 
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -46,8 +47,8 @@ impl RequestTemplate {
         RequestTemplate::new("GET", &format!("/v1/groups/{group}/queue"), "", "")
     }
 
-    /// Returns a request to enter the product's draw (lottery). The product's id must also be the name of its
-    /// group.
+    /// Returns a request to enter the lottery for `product`. Lotteries belong to product groups, so the
+    /// product's group must have the same id as the product.
     pub(crate) fn enter_draw(product: &str) -> RequestTemplate {
         let body = format!(r#"{{"product_id":"{product}"}}"#);
         RequestTemplate::new("POST", &format!("/v1/groups/{product}/draw/entries"), "", &body)

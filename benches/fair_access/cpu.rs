@@ -1,5 +1,6 @@
-//! Measures a queue's costs: the CPU time of a join relative to a hold (a granted reservation), the CPU time
-//! of a poll relative to a sold-out refusal, and the memory per waiting buyer.
+//! Measures the costs of a waiting-room queue. Compares the CPU time of joining with that of a hold (a
+//! granted reservation), and the CPU time of a status poll with that of a sold-out refusal. Also measures the
+//! memory per waiting buyer.
 //!
 //! The queue is filled first. Each round then sends the same number of requests of each kind, so that a
 //! change in the machine's speed affects all kinds alike. CPU time is the sum over the three nodes.
@@ -35,7 +36,7 @@ struct CpuMicrosPerRequest {
 pub(crate) async fn run(buyers: u64, rounds: u64) -> Value {
     let fixture = ClusterFixture::start().await;
     let group = fixture.add_product("queue", 1_000, json!({})).await;
-    // The admitted buyers never reserve, so all others keep waiting, and each poll computes an estimate.
+    // The admitted buyers never reserve, so all others keep waiting, and each poll estimates a waiting time.
     fixture.set_queue(&group, 100, 3_600, SystemTime::now()).await;
     let hold = RequestTemplate::reserve(&fixture.add_product("plenty", 100_000_000, json!({})).await);
     let refusal = RequestTemplate::reserve(&fixture.add_product("gone", 0, json!({})).await);
@@ -55,7 +56,8 @@ pub(crate) async fn run(buyers: u64, rounds: u64) -> Value {
             (cpu_time() - before).as_secs_f64() * 1e6 / count as f64
         };
 
-    // The first joins allocate the buffers of the connections and the log, which do not grow with the queue.
+    // Exclude the first joins from the memory measurement. They allocate connection and log buffers, which do
+    // not grow with the queue.
     let memory = || fixture.cluster.nodes.iter().map(|node| node.memory_bytes() as f64).collect::<Vec<_>>();
     let warm_up = buyers / 20;
     measure(&join, 200, warm_up, &|index| index).await;

@@ -1,4 +1,4 @@
-//! The cluster under test and the operator's requests.
+//! Starts the cluster for the queue and lottery benchmarks, and sends admin requests to it.
 
 use std::time::{Duration, SystemTime};
 
@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 
 use crate::connection::Connection;
 
-/// The shard of every product.
+/// The benchmark puts every product on this shard.
 const SHARD: u16 = 0;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(600);
-/// A delay until a queue opens that is longer than any run. The scenario brings the opening forward once all
+/// Delays a queue's opening beyond the end of any run. The benchmark moves the opening earlier once all
 /// buyers have joined.
 pub(crate) const DISTANT_OPENING_DELAY: Duration = Duration::from_secs(86_400);
 
@@ -22,7 +22,7 @@ pub(crate) struct ClusterFixture {
 impl ClusterFixture {
     pub(crate) async fn start() -> ClusterFixture {
         let beacon = Some(TestBeacon::start());
-        // The default of a real cluster.
+        // Use the production default for the size of a Raft log segment.
         let segment_bytes = 64 << 20;
         ClusterFixture {
             cluster: Cluster::start(ClusterSettings {
@@ -44,7 +44,7 @@ impl ClusterFixture {
     }
 
     /// Creates a product with a limit of one unit per buyer. Returns its id, which is also the name of its
-    /// group.
+    /// product group.
     pub(crate) async fn add_product(&self, name: &str, stock: u64, fields: Value) -> String {
         let product = Product::on_shard(SHARD, name, stock);
         let response = self.cluster.api.put_product_with_fields(&product, fields).await;
@@ -58,7 +58,8 @@ impl ClusterFixture {
         response.body
     }
 
-    /// Returns the group's access object: its mode, and the state of its queue, draw and waitlists.
+    /// Returns a product group's sale mode (open, queue or lottery draw), and the state of its queue, draw
+    /// and waitlists.
     pub(crate) async fn get_access(&self, group: &str) -> Value {
         self.call_as_admin(ApiRequest::get(format!("/v1/groups/{group}/access"))).await
     }
@@ -68,7 +69,7 @@ impl ClusterFixture {
             .await
     }
 
-    /// Sets a queue's settings. Buyers keep their places if it has not opened yet.
+    /// Configures a product group's queue. If the queue has not opened yet, buyers keep their places.
     pub(crate) async fn set_queue(
         &self,
         group: &str,
@@ -83,8 +84,8 @@ impl ClusterFixture {
         self.set_access(group, settings).await;
     }
 
-    /// Starts a draw (lottery). Returns the time at which the randomness beacon publishes the round that
-    /// decides it.
+    /// Starts a lottery draw. Returns the time at which the randomness beacon publishes the value that
+    /// decides the draw.
     pub(crate) async fn start_draw(
         &self,
         group: &str,
@@ -95,7 +96,7 @@ impl ClusterFixture {
         cluster::timestamp_field(&self.set_access(group, settings).await["draw"], "round_due_at").unwrap()
     }
 
-    /// Waits until the group's access object satisfies `condition`.
+    /// Waits until the response to `GET /v1/groups/{group}/access` satisfies `condition`.
     pub(crate) async fn wait_for_access(
         &self,
         group: &str,
@@ -105,7 +106,7 @@ impl ClusterFixture {
         wait_until(description, WAIT_TIMEOUT, || async { condition(&self.get_access(group).await) }).await;
     }
 
-    /// Returns the sum of the Raft terms of all shards, which every election raises.
+    /// Returns the sum of the Raft terms of all shards. Every election raises the sum.
     pub(crate) async fn raft_term_sum(&self) -> u64 {
         let mut highest = 0;
         for node in NODES {

@@ -1,8 +1,8 @@
-//! Measures queues, waitlists and draws (lotteries) on a three-node cluster. Each scenario starts its own
+//! Measures queues, waitlists and lottery draws on a three-node cluster. Each scenario starts its own
 //! cluster.
 //!
-//! Run with `cargo bench --bench fair_access`. After `--`, name the scenarios to run (default: all); `--help`
-//! lists them and the sizes. Set `FLASHSALE_BIN` to measure another binary.
+//! Run with `cargo bench --bench fair_access`. After `--`, name the scenarios to run (default: all). `--help`
+//! lists the scenarios and their options. Set `FLASHSALE_BIN` to measure another binary.
 
 #![allow(clippy::print_stdout, clippy::unwrap_used, reason = "benchmarks print and panic")]
 
@@ -20,16 +20,18 @@ struct Options {
     /// The scenarios to run.
     #[arg(value_enum, default_values_t = [Scenario::Cpu, Scenario::Stall, Scenario::Bots])]
     scenarios: Vec<Scenario>,
-    /// cpu, stall: the number of buyers in the queue, and in the draw. A tenth as many units are drawn, and restocked.
+    /// The number of buyers in the `cpu` and `stall` scenarios. In `stall`, the draw and the restock each
+    /// have one unit per ten buyers.
     #[arg(long, default_value_t = 1_000_000, value_parser = value_parser!(u64).range(1_000..=1_500_000))]
     buyers: u64,
-    /// cpu: the number of rounds.
+    /// The number of measurement rounds in the `cpu` scenario.
     #[arg(long, default_value_t = 9, value_parser = value_parser!(u64).range(1..=24))]
     rounds: u64,
-    /// stall: holds per second on the other product.
+    /// Reservations per second for the product whose latency the `stall` scenario measures.
     #[arg(long, default_value_t = 1_000, value_parser = value_parser!(u32).range(1..))]
     rate: u32,
-    /// bots: the number of identities. A tenth of them are bots, and there is one unit for every five.
+    /// The number of buyers in the `bots` scenario. A tenth of them are bots. The stock is one unit per five
+    /// buyers.
     #[arg(long, default_value_t = 50_000, value_parser = value_parser!(u64).range(100..=1_000_000))]
     identities: u64,
     /// Print the results as one JSON object.
@@ -41,11 +43,12 @@ struct Options {
 
 #[derive(Clone, Copy, ValueEnum)]
 enum Scenario {
-    /// CPU time of joins and polls, and memory per waiting buyer.
+    /// CPU time to join and to poll a queue, and memory per waiting buyer.
     Cpu,
-    /// Latency of another product on the same shard during a shuffle, a draw and a restock.
+    /// Reservation latency of one product while its shard shuffles a queue, decides a draw or restocks for
+    /// other products.
     Stall,
-    /// The share of the units that bots get in each mode.
+    /// The share of the units that bots get in an open sale, in a queue and in a draw.
     Bots,
 }
 

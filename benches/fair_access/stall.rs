@@ -1,9 +1,9 @@
-//! Measures how three large steps delay another product of the same shard: shuffling a queue when it opens,
-//! deciding a draw (lottery), and a restock.
+//! Measures how three large steps on one product delay reservations of another product on the same shard. The
+//! steps are shuffling a waiting-room queue when it opens, deciding a draw (lottery), and a restock.
 //!
-//! During each step, holds arrive for the other product at a fixed rate. Their latency counts from the time
-//! at which they were due, and includes retries. The restock goes to the waitlist that the draw's losers
-//! form.
+//! During each step, reservation requests (holds) for the other product are sent at a fixed rate. Latency
+//! counts from each request's scheduled time, and includes retries. The restocked units go to the draw's
+//! losers, who are on a waitlist.
 
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant, SystemTime};

@@ -1,4 +1,4 @@
-//! A single node with past sales, and the requests that the benchmark times.
+//! A single node that stores many orders from past sales, and the requests that the benchmark times.
 
 use std::time::{Duration, Instant};
 
@@ -8,16 +8,16 @@ use raft::data_dir::DataDirOwner;
 use crate::past_sales::{self, buyer_id};
 
 const NODE: u64 = 1;
-/// The defaults of `cluster.shards` and `storage.segment_bytes`.
+/// This and `SEGMENT_BYTES` equal the defaults of the settings `cluster.shards` and `storage.segment_bytes`.
 const SHARDS: u16 = 3;
 const SEGMENT_BYTES: u32 = 64 << 20;
 const TIMEOUT: Duration = Duration::from_secs(900);
-/// Interval between polls while a wait is being timed.
+/// Interval between retries. It is short, because the benchmark measures the time until a retry succeeds.
 const RETRY_INTERVAL: Duration = Duration::from_millis(1);
 /// Interval between polls during archiving. It is long, so that polling does not slow the archiving.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
-/// The step between the numbers of the buyers whose orders are listed. It is a large prime, so that
-/// consecutive requests read different pages.
+/// Each request lists the orders of the buyer whose number is this much higher than the last. It is a large
+/// prime, so that consecutive requests read different pages of storage.
 const BUYER_STRIDE: u64 = 1_000_003;
 
 pub(crate) struct NodeFixture {
@@ -42,7 +42,8 @@ impl NodeFixture {
         NodeFixture { order_count, cluster, last_buyer: 0 }
     }
 
-    /// Starts the node with this `history.archive_after`, and returns the time until it is ready.
+    /// Starts the node with the given `history.archive_after` setting, and returns the time until it is
+    /// ready.
     pub(crate) async fn start(&mut self, archive_after: &str) -> Duration {
         self.cluster.set_env("FLASHSALE__HISTORY__ARCHIVE_AFTER", archive_after);
         let started_at = Instant::now();
@@ -92,7 +93,8 @@ impl NodeFixture {
         .await;
     }
 
-    /// Waits until the node has replaced the snapshots that contain the archived orders.
+    /// Waits until every shard has taken a new snapshot. The older snapshots still contain the archived
+    /// orders.
     pub(crate) async fn wait_for_snapshots(&self) {
         wait_until("the snapshots cover the whole log", TIMEOUT, async || {
             let_time_pass(PROGRESS_INTERVAL).await;

@@ -1,9 +1,10 @@
 //! Measures how the number of past orders affects a node's memory, its restart time, and the time to list a
 //! buyer's orders.
 //!
-//! Two single nodes start from snapshots of sales that ended days ago, one with ten times the orders of the
-//! other. Each order has its own buyer. The nodes first serve the orders from memory, then archive them (move
-//! them to files), and then restart in alternating rounds. The files stay in the page cache.
+//! The benchmark compares two one-node clusters. The larger has ten times as many orders as the smaller. Both
+//! start from snapshots of sales that ended days ago, and each order has its own buyer. The nodes first serve
+//! the orders from memory, then archive them (move them to files), and then take turns restarting. The files
+//! stay in the page cache.
 //!
 //! Run with `cargo bench --bench history`. After `--`, `--orders` and `--baseline-orders` set the sizes,
 //! `--quick` runs a smoke test and `--json` prints one JSON object.
@@ -28,7 +29,8 @@ const RESTART_RATIO_MAX: Option<f64> = Some(1.5);
 const LIST_RATIO_MAX: Option<f64> = Some(2.0);
 /// How many times the benchmark lists orders after each start of a node, each time for a different buyer.
 const LIST_REQUESTS_PER_START: u64 = 200;
-/// Limits the rounds with live (not yet archived) orders, because each start loads all of them.
+/// The maximum number of rounds before archiving. These rounds are slow, because each start of a node loads
+/// all of its live (not yet archived) orders.
 const LIVE_ROUNDS_MAX: usize = 3;
 /// Time for the allocator to return freed memory to the system.
 const IDLE_TIME: Duration = Duration::from_secs(5);
@@ -119,7 +121,7 @@ async fn measure_archiving(fixture: &mut NodeFixture, results: &mut NodeMeasurem
     let ready_at = Instant::now();
     fixture.wait_until_archived().await;
     results.record("archiving: until all orders are in files, ms", None, millis(ready_at.elapsed()));
-    // Listing orders fails until the index covers every archive file.
+    // This request is retried until the node has indexed every archive file, so it waits for the indexing.
     fixture.time_next_order_list().await;
     results.record("archiving: until they are indexed, ms", None, millis(ready_at.elapsed()));
     fixture.wait_for_snapshots().await;
@@ -143,7 +145,7 @@ async fn measure_restart(fixture: &mut NodeFixture, results: &mut NodeMeasuremen
             millis(fixture.time_next_order_list().await),
         );
     }
-    // After a crash, the index may need a repair.
+    // Also measure a restart after a crash, when the node may have to repair its index of archived orders.
     fixture.kill();
     let (ready, list) = (fixture.start("0s").await, fixture.time_next_order_list().await);
     results.record("archived: SIGKILL, restart until ready, ms", RESTART_RATIO_MAX, millis(ready));

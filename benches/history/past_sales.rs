@@ -25,13 +25,13 @@ pub(crate) fn buyer_id(number: u64) -> String {
     format!("buyer-{number:012}")
 }
 
-/// Creates the directory of a single node with one archived product per shard, and `orders` paid orders in
-/// total. Their reservations and idempotency keys have expired.
+/// Creates the data directory of a single-node cluster, with one archived product per shard and `orders` paid
+/// orders in total. The orders' reservations and idempotency keys have already expired.
 pub(crate) fn write_data_dir(path: &Path, owner: &DataDirOwner, peer_address: &str, orders: u64) {
     let disk: Arc<dyn Disk> = Arc::new(RealDisk);
     let data_dir = DataDir::open(&disk, path, owner).expect("the data directory is created");
     let store = SnapshotStore::open(disk, &data_dir.snapshot_dir()).expect("the snapshot store opens");
-    // As after a restore, the snapshots have term 0 and contain the Raft membership.
+    // Imitate a directory restored from a backup: the snapshots have term 0 and contain the Raft membership.
     let last_log_id = Some(LogId::new(LeaderId { term: 0, node_id: 0 }, 1));
     let nodes = BTreeMap::from([(owner.node, BasicNode::new(peer_address))]);
     let members = Membership::new(vec![[owner.node].into()], nodes).expect("the voter has an address");
@@ -122,8 +122,8 @@ fn purchase_proposals(
     [Proposal { key_fingerprint, ..Proposal::new(reserve) }, Proposal::new(confirm)]
 }
 
-/// Spreads consecutive numbers over 128 bits. Consecutive ids would make the archive's index cheaper to write
-/// than random ones do.
+/// Spreads consecutive numbers over 128 bits, to imitate random ids. Consecutive ids would make it
+/// unrealistically cheap to index the orders when they are archived.
 fn pseudo_random_bits(number: u64) -> u128 {
     (u128::from(number) + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835)
 }

@@ -67,7 +67,7 @@ fn main() {
     table::print(&rows, sync_micros, options.run.json);
 }
 
-/// Measures a row on new clusters, so that holds from earlier rows do not affect it.
+/// Measures one row of the result table on new clusters, so that holds from earlier rows do not affect it.
 fn measure_row(mut row: CaseResults, options: &Options) -> CaseResults {
     let build = start_build(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")));
     let baseline = options.analysis.against.as_deref().map(start_build);

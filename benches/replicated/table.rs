@@ -1,32 +1,31 @@
-//! Prints the results as a table or as JSON.
-//!
-//! A hold is a granted reservation, and a chunk is the holds that one call sends.
+//! Prints the results of the replicated-reservations benchmark as a table or as JSON.
 
 use harness::CpuProfile;
 use serde_json::{Value, json};
 
-/// The measurements for one combination of caller count and chunk size.
+/// The measurements for one combination of concurrent callers and chunk size.
 pub(crate) struct CaseResults {
     pub(crate) callers: usize,
+    /// The number of holds (reservations) that one call requests.
     pub(crate) chunk_size: usize,
     pub(crate) rounds: Vec<RoundResult>,
-    /// Rounds of the `--against` build, interleaved with `rounds`. Empty without that option.
+    /// Rounds of the comparison binary that `--against` names, run in alternation with `rounds`. Empty
+    /// without that option.
     pub(crate) baseline_rounds: Vec<RoundResult>,
     pub(crate) profile: Option<CpuProfile>,
 }
 
-/// The results of one round.
-///
-/// Rates are per second. Latencies are in milliseconds per chunk. `cpu` (in microseconds, for the nodes and
-/// the client) and `log_bytes_per_hold` (written by all nodes) are per hold.
+/// The results of one timed round. Latencies are per call.
 pub(crate) struct RoundResult {
     pub(crate) holds_per_second: f64,
     pub(crate) rejected_fraction: f64,
     pub(crate) p50_ms: f64,
     pub(crate) p99_ms: f64,
+    /// The CPU time per hold, for the nodes and the client together.
     pub(crate) cpu_us: f64,
-    /// The client's share of `cpu`.
+    /// The client's share of `cpu_us`.
     pub(crate) client_cpu_us: f64,
+    /// The bytes that all nodes together write to their Raft logs, per hold.
     pub(crate) log_bytes_per_hold: f64,
     pub(crate) entries_per_second: f64,
     pub(crate) syncs_per_second: f64,

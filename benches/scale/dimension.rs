@@ -1,4 +1,4 @@
-//! The scaling dimensions and how each is measured.
+//! The quantities that the scale benchmark varies, and how it measures each one.
 
 use clap::ValueEnum;
 use harness::{HttpClients, LoadResult, RunOptions, STATUS_REFUSED, ServerProcess, binary_under_test};
@@ -9,31 +9,31 @@ use crate::product_id::product_id_on_shard;
 /// The quantity that is scaled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Dimension {
-    /// Live holds.
+    /// The number of live holds (unpaid reservations).
     Holds,
-    /// Products receiving holds, all on one shard.
+    /// The number of products that are being reserved, all on one shard.
     Products,
-    /// Shards, all under equal load.
+    /// The number of shards, all under equal load.
     Shards,
-    /// HTTP connections, whose requests are all refused.
+    /// The number of HTTP connections. All their requests are refused as sold out.
     Connections,
 }
 
-/// Number of concurrent callers.
+/// Number of clients that call the cluster concurrently.
 const CALLERS: usize = 16;
-/// Holds (granted reservations) per call during the measurement.
+/// Number of holds that one call requests during the measurement.
 const HOLDS_PER_CALL: usize = 100;
-/// Holds per call when creating the initial live holds.
+/// Maximum number of holds that one call requests while the cluster is filled before the measurement.
 const PRELOAD_HOLDS_PER_CALL: usize = 8_189;
 /// Shard count when another dimension is scaled.
 const DEFAULT_SHARD_COUNT: u16 = 3;
 
-/// The results of one round: responses per second, latencies in milliseconds, and node CPU microseconds per
-/// response.
+/// The results of one measurement round.
 pub(crate) struct RoundResult {
     pub(crate) responses_per_second: f64,
     pub(crate) p50_ms: f64,
     pub(crate) p99_ms: f64,
+    /// CPU time that the nodes spent per response, in microseconds.
     pub(crate) cpu_us: f64,
 }
 
@@ -58,7 +58,8 @@ impl Dimension {
         let duration = options.round_duration();
         if self == Dimension::Connections {
             let mut clients = HttpClients::connect(&cluster.addresses, size);
-            // Sell out the sample product.
+            // The clients reserve the sample product that `flashsale up` creates. Sell it out first, so that
+            // every measured request is refused.
             clients.run_closed_loop(duration, STATUS_REFUSED);
             return measure_rounds(&cluster, options, || clients.run_closed_loop(duration, STATUS_REFUSED));
         }

@@ -1,11 +1,11 @@
 //! Measures how performance scales with the number of live holds (unpaid reservations), products, shards and
 //! connections, one at a time.
 //!
-//! Sixteen callers send holds to the leaders over the peer protocol in chunks of 100 and cancel them
-//! immediately. Throughput and CPU time cover the hold and its cancellation together, and cancelled
-//! reservations stay in the state as usual. The connections dimension instead uses HTTP clients whose
-//! requests are all refused. Each size gets a new three-node cluster, which shares this machine with the
-//! client.
+//! Sixteen concurrent clients send reservation requests to the shard leaders, 100 per call, and cancel the
+//! holds immediately. They use the node-to-node protocol instead of HTTP. Throughput and CPU time cover a
+//! hold and its cancellation together, and cancelled reservations stay in the state as usual. The number of
+//! connections is instead measured with HTTP clients that request a sold-out product. Each size gets a new
+//! three-node cluster, which shares this machine with the clients.
 //!
 //! Run with `cargo bench --bench scale`. After `--`, `--quick` runs a smoke test with the smallest sizes,
 //! `--json` prints one JSON object and `--only holds` selects one dimension.

@@ -6,7 +6,7 @@ use std::process::Command;
 
 const BUILT_BINARY: &str = env!("CARGO_BIN_EXE_flashsale");
 
-/// Builds `compare` with this benchmark's profile, and replaces this process with it.
+/// Builds `compare` with this benchmark's Cargo profile, then runs it in place of the current process.
 pub(crate) fn run(scenario: &str) -> ! {
     let directory =
         Path::new(BUILT_BINARY).parent().and_then(Path::file_name).expect("a profile's directory");

@@ -1,4 +1,5 @@
-//! A client that uses the peer protocol to send holds directly to shard leaders, bypassing HTTP.
+//! A benchmark client that bypasses HTTP. It uses the node-to-node protocol to request holds (unpaid
+//! reservations) directly from shard leaders.
 #![allow(dead_code, reason = "each benchmark that includes this file uses a part of it")]
 
 use std::cell::{Cell, RefCell};
@@ -41,16 +42,16 @@ pub(crate) struct PeerClient {
 struct ShardCaller {
     peers: PeerPool,
     shard: ShardId,
-    /// The products, each with an idempotency scope that every request overwrites in place to avoid
-    /// allocating.
+    /// The shard's products. Each has an idempotency scope (buyer, route and key), which every request
+    /// overwrites in place to avoid allocating.
     products: Vec<(ProductId, RefCell<IdempotencyScope>)>,
-    /// The leader's latest term and a lower bound on its log time (the shard's clock, recorded in its log).
+    /// The leader's latest term, and a lower bound on the leader's clock.
     leader_info: Cell<LeaderInfoResponse>,
     /// Sequence number of the next hold.
     next_number: Cell<u64>,
 }
 
-/// The action taken after a chunk of holds is granted.
+/// What the client does with each chunk of holds once they are granted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AfterHold {
     Keep,
@@ -59,7 +60,7 @@ pub(crate) enum AfterHold {
 }
 
 impl PeerClient {
-    /// Connects to the leaders of the shards that own `products`. `shards` is the cluster's shard count.
+    /// Connects to the leaders of the shards that own `products`.
     pub(crate) fn connect(cluster: &ServerProcess, products: &[&str], shards: u16) -> PeerClient {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let peers = {
@@ -81,7 +82,7 @@ impl PeerClient {
     }
 
     /// Sends chunks of holds for `duration` from `task_count` concurrent tasks, distributed over the shards.
-    /// Granted holds count as expected results, and latency is per chunk.
+    /// The result counts granted holds as the expected outcome, and records one latency per chunk.
     pub(crate) fn run_closed_loop(
         &self,
         task_count: usize,
@@ -89,8 +90,8 @@ impl PeerClient {
         duration: Duration,
         after_hold: AfterHold,
     ) -> LoadResult {
-        // Refresh the cached log time. After a pause it is stale, and deadlines derived from it would already
-        // have passed.
+        // Refresh each leader's cached clock. The cache goes stale between runs, and deadlines derived from a
+        // stale clock would already have passed.
         for caller in &self.callers {
             caller.leader_info.set(self.runtime.block_on(find_leader(&caller.peers, caller.shard)));
         }
@@ -202,8 +203,8 @@ impl ShardCaller {
     }
 }
 
-/// Returns an idempotency scope for `product` whose buyer and key are one-letter prefixes, to which each
-/// request appends its number.
+/// Returns an idempotency scope for `product`. Its buyer and key are one-letter prefixes, to which each
+/// request appends its sequence number.
 fn scope_template(product: &str) -> IdempotencyScope {
     let route = format!("POST /v1/products/{product}/reservations");
     IdempotencyScope { principal: "b".to_owned(), route, key: "k".to_owned() }

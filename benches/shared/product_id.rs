@@ -1,4 +1,4 @@
-//! Places products on chosen shards.
+//! Finds product ids that hash to a chosen shard.
 
 use engine::ProductId;
 

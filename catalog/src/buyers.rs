@@ -8,10 +8,11 @@ use engine::limits::WAITING_LIST_ENTRIES_MAX;
 use crate::sheet::{self, HEADER_SEARCH_ROWS, delimited};
 use crate::{FILE_BYTES_MAX, layout, record, text};
 
-/// Normalized headers that identify the column of buyer ids, even in a file with several columns.
+/// Headers that identify the column of buyer ids, even in a file with several columns. Headers are compared
+/// in lowercase, without spaces or punctuation.
 const BUYER_ID_HEADERS: [&str; 4] = ["buyerid", "buyerids", "buyer", "buyers"];
-/// Normalized headers that are accepted only if the file has a single column. With several columns, two of
-/// these headers could appear, such as `id` and `email`.
+/// Headers that identify the buyer ids only if the file has a single column. A file with several columns
+/// could have two of these headers, such as `id` and `email`.
 const SINGLE_COLUMN_HEADERS: [&str; 12] = [
     "id",
     "ids",
@@ -27,7 +28,7 @@ const SINGLE_COLUMN_HEADERS: [&str; 12] = [
     "emailaddress",
 ];
 
-/// Why a list was rejected.
+/// Why a file of buyer ids was rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     #[error("the file has more than {} MiB or {WAITING_LIST_ENTRIES_MAX} ids; split it", FILE_BYTES_MAX >> 20)]
@@ -43,13 +44,14 @@ pub enum Error {
     Row(usize, String),
 }
 
-/// Returns the ids of a file in order, without duplicates. `column` is the header of their column.
+/// Returns the buyer ids in a file, in order and without duplicates. If `column` is given, reads them from
+/// the column with that header.
 pub fn parse_file(bytes: &[u8], column: Option<&str>) -> Result<Vec<String>, Error> {
     if bytes.len() > FILE_BYTES_MAX {
         return Err(Error::TooLarge);
     }
     let (text, _) = sheet::decode_text(bytes, None).map_err(|_| Error::Format)?;
-    // Read as a list, the brackets of a JSON document would be valid ids.
+    // Reject JSON explicitly. Otherwise a line with only a bracket would be accepted as a buyer id.
     if text.trim_start().starts_with(['[', '{']) {
         return Err(Error::Format);
     }
@@ -129,7 +131,7 @@ fn non_blank_rows(bytes: &[u8], separator: u8) -> impl Iterator<Item = Row> {
         number,
         cells: record.iter().map(|cell| cell.trim_matches(sheet::is_padding).to_owned()).collect(),
     });
-    // Excel reads the separator from a first line such as `sep=;`.
+    // Skip blank rows, and a first line such as `sep=;`, which only tells Excel the separator.
     rows.filter(|row| {
         row.filled_cells().next().is_some_and(|cell| row.number > 1 || !cell.starts_with("sep="))
     })
@@ -156,11 +158,11 @@ impl Header {
         Some(Header { column: row.cells.iter().position(is_id_header)?, row })
     }
 
-    /// Returns the id in `row`, or `None` for a title or a header.
+    /// Returns the id in `row`. Returns `None` for the header row, a repeat of it, or a title row above it.
     fn read_id<'r>(&self, row: &'r Row) -> Result<Option<&'r str>, &'static str> {
         if row.number < self.row.number {
-            // In a single-column list, the row that looks like a header (such as `user`) could be a buyer's
-            // id, and so could the rows above it.
+            // In a single-column list, a supposed header such as `user` could really be a buyer's id. The
+            // rows above it could then be ids too, so report an error instead of skipping them.
             let could_be_id = row.only_cell().is_some_and(|cell| parse_id(cell).is_ok());
             let is_ambiguous = could_be_id && self.row.only_cell().is_some();
             let message =

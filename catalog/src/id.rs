@@ -1,7 +1,8 @@
-//! Derives a product's id from its article (the shop's parent product) and its variant, such as a size. The
-//! id never depends on other products in the file.
+//! Derives a product's id from its article (such as a shoe model) and its variant (such as a size). The id
+//! never depends on other products in the imported catalog file.
 //!
-//! A later import matches variants without a SKU by id, so the derivation must not change between releases.
+//! The derivation must not change between releases: if a variant has no SKU, a later import finds the
+//! existing product by its id.
 
 use sha2::{Digest, Sha256};
 
@@ -10,8 +11,9 @@ const GROUP_LEN_MAX: usize = 44;
 
 /// Returns `article` for a product without variants, otherwise `article.variant`.
 pub(crate) fn derive(article: &str, variant: &[&str]) -> String {
-    // The group's hash is longer because it must be unique in the whole catalog. The variant's hash must be
-    // unique only within its group.
+    // The article becomes the product group, the first segment of the id. If a segment needs a hash suffix,
+    // the group gets a longer one, because it must be unique in the whole catalog. A variant must be unique
+    // only within its group.
     let group = encode_segment(&[article], GROUP_LEN_MAX, 6);
     if variant.is_empty() {
         return group;

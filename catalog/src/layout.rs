@@ -1,4 +1,5 @@
-//! The supported file layouts (plain, Shopify, WooCommerce and Vendure) and their column headers.
+//! The supported layouts of product import files (plain, Shopify, WooCommerce and Vendure), and their column
+//! headers.
 
 use std::collections::HashSet;
 
@@ -38,8 +39,8 @@ impl Layout {
 /// the one listed first is used.
 type Aliases = &'static [(&'static str, &'static [&'static str])];
 
-/// Aliases that are valid in every layout, so that a merchant can add columns such as `opens_at` to a shop's
-/// export.
+/// Aliases that are valid in every layout, so that a merchant can add columns such as `opens_at` to a file
+/// exported from another platform.
 const SHARED_ALIASES: Aliases = &[
     ("sku", &["variantsku", "sku", "productsku", "itemnumber", "articlenumber"]),
     ("name", &["name", "title", "productname"]),

@@ -1,10 +1,9 @@
 //! Reads product catalogs and plans their import.
 //!
-//! [`Catalog::parse`] turns a file into items, one per product row. [`Catalog::plan`] validates them against
-//! a cluster's products and returns the API requests to send. Neither step does I/O or reads a clock.
+//! [`Catalog::parse`] reads the product rows of a file. [`Catalog::plan`] validates them against a cluster's
+//! products and returns the API requests to send. Neither step does I/O or reads a clock.
 //!
-//! An *article* is a shop's parent product. Each of its *variants*, such as a size, is imported as one
-//! product.
+//! Each variant of an article, such as one size of a shoe, is imported as a separate product.
 //!
 //! [`buyers`] reads lists of buyer ids with the same text and CSV decoding as catalogs.
 
@@ -40,11 +39,11 @@ pub const FILE_BYTES_MAX: usize = 128 << 20;
 #[derive(Clone, Copy, Debug)]
 pub struct SizeLimits {
     pub file_bytes: usize,
-    /// The size of a file once it is decompressed and shared text is copied to every cell that uses it.
+    /// Maximum size after decompression. An XLSX shared string counts once for each cell that uses it.
     pub expanded_bytes: usize,
-    /// Rows below the header.
+    /// Maximum number of rows below the header.
     pub rows: usize,
-    /// Filled cells.
+    /// Maximum number of non-empty cells.
     pub cells: usize,
 }
 
@@ -58,9 +57,9 @@ impl Default for SizeLimits {
 /// yet sold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StockMeaning {
-    /// Available + held + sold.
+    /// The column counts available, held and sold units.
     Total,
-    /// Available + held.
+    /// The column counts available and held units.
     OnHand,
 }
 
@@ -69,7 +68,7 @@ pub enum StockMeaning {
 pub struct ParseOptions {
     /// The currency of rows that have none.
     pub currency: Option<String>,
-    /// The default payment mode of new products.
+    /// The default payment mode of new products. The mode says who collects the payment.
     pub payment: Option<String>,
     /// The default stock of new products.
     pub stock: Option<u64>,
@@ -88,7 +87,7 @@ pub struct ParseOptions {
     pub limits: SizeLimits,
 }
 
-/// A parsed file.
+/// A parsed catalog file.
 #[derive(Debug)]
 pub struct Catalog {
     parsed_products: Vec<parsed_product::ParsedProduct>,

@@ -16,7 +16,7 @@ pub fn decimal_places(currency: &str) -> Option<usize> {
     }
 }
 
-/// Formats an amount in major units: `0.99`. An unknown currency has two decimals, which is Stripe's default.
+/// Formats an amount in major units: `0.99`. Uses Stripe's default of two decimals for an unknown currency.
 pub fn format_major_units(amount: u64, currency: &str) -> String {
     let decimals = decimal_places(currency).unwrap_or(2);
     let mut digits = format!("{amount:0width$}", width = decimals + 1);
@@ -31,7 +31,7 @@ pub fn format_with_currency(amount: u64, currency: &str) -> String {
     format!("{} {}", format_major_units(amount, currency), currency.to_ascii_uppercase())
 }
 
-/// Validates an ISO 4217 code and returns it in lowercase.
+/// Converts an ISO 4217 code or an unambiguous currency symbol to the lowercase code.
 pub(crate) fn parse_currency(code: &str) -> Result<String, String> {
     currency_for_symbol(code)
         .ok_or_else(|| format!("{code:?} is not an ISO 4217 currency; use a code such as EUR or USD"))

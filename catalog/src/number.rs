@@ -1,13 +1,13 @@
 //! Parses decimal numbers in the notations of different locales, without floating point.
 
-/// What is known about a file's decimal separator.
+/// What is known about the decimal separator in a product file that is being imported.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum DecimalSeparator {
     Unknown,
     /// The separator that all unambiguous prices in the file use. Consulted only for ambiguous numbers such
     /// as `1,299`.
     Inferred(char),
-    /// Given by the user or by the cell's type.
+    /// The separator was given by the user, or follows from the type of the spreadsheet cell.
     Fixed(char),
 }
 

@@ -1,5 +1,5 @@
-//! Parses and validates the cells of one product. Checks that need the cluster's existing products are in
-//! `plan`.
+//! Parses and validates one product from an imported spreadsheet or shop export. Checks that need the
+//! cluster's existing products are in the `plan` module.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -29,7 +29,8 @@ pub(crate) struct ParsedProduct {
     pub(crate) price_text: Option<PriceText>,
     pub(crate) currency: Option<String>,
     pub(crate) stock: Option<u64>,
-    /// The number of units sold when `stock` was counted. Used to detect an outdated count.
+    /// The number of units that had been sold when `stock` was counted. If the product's current number
+    /// differs, `stock` is outdated.
     pub(crate) expected_sold: Option<u64>,
     pub(crate) paused: Option<bool>,
     pub(crate) metadata: BTreeMap<String, String>,
@@ -112,8 +113,8 @@ impl ParsedProduct {
                         Err(error)
                     }
                 });
-                // This is the maximum for external payment. `plan` checks the smaller maximum of the other
-                // payment modes.
+                // This limit is for products that the shop collects payment for itself (`external`). The
+                // `plan` module applies a lower limit to all other products.
                 check_range(seconds?, 1..=limits::EXTERNAL_HOLD_DURATION_MAX.0 / 1_000)
             })
         };
@@ -179,7 +180,7 @@ impl ParsedProduct {
 const CLEARABLE_FIELDS: [&str; 6] =
     ["description", "image_url", "opens_at", "closes_at", "max_per_buyer_in_group", "offer_seconds"];
 
-/// Validates text with the type that the server uses for it.
+/// Validates `text` by parsing it as `T`, the type that the server uses for the field.
 pub(crate) fn validate_as<T: FromStr<Err: Display>>(text: &str) -> Result<String, String> {
     text.parse::<T>().map(|_| text.to_owned()).map_err(|error| format!("must be {error}"))
 }
@@ -268,7 +269,7 @@ fn read_image_url(
     match parse_image_url(urls[..end.unwrap_or(urls.len())].trim()) {
         Ok(url) => Ok(Some(url)),
         Err(error) if record.layout == Layout::Plain => Err(("image_url", error)),
-        // A shop's export may refer to files on its own disk.
+        // A shop's export may name image files on the shop's own disk, so this is only a warning.
         Err(_) => {
             warnings.push("the image is not imported because it is not an http(s) URL");
             Ok(None)

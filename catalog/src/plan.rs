@@ -1,5 +1,5 @@
-//! Plans an import: matches a file's rows (items) with existing products, and rejects the rows that the
-//! server would reject. A product's group is the part of its id before the first dot.
+//! Plans the import of a product file: matches its rows with existing products, and rejects the rows that the
+//! server would reject.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -20,12 +20,12 @@ pub struct ClusterState<'a> {
     pub products: &'a [Product],
     /// The number of shards, which limits the number of products.
     pub shards: NonZeroU16,
-    /// Looks up the payment provider's limits for a currency, if it supports that currency. `None` if no
-    /// provider is configured.
+    /// A function that returns the payment provider's limits for a supported currency. The field is `None` if
+    /// no provider is configured.
     pub charge_limits: Option<fn(&str) -> Option<ChargeLimits>>,
 }
 
-/// The amounts that the payment provider accepts in one charge, in minor units.
+/// The amounts that the payment provider accepts in one charge, in minor units (such as cents).
 #[derive(Clone, Copy, Debug)]
 pub struct ChargeLimits {
     pub min: u64,
@@ -35,7 +35,7 @@ pub struct ChargeLimits {
 }
 
 impl Catalog {
-    /// Computes the requests that make `cluster` match the file.
+    /// Computes the API requests that make the products in `cluster` match this catalog.
     pub fn plan(self, cluster: ClusterState<'_>) -> ImportPlan {
         let Catalog { parsed_products, mut report, options, now } = self;
         let mut planner = Planner::new(cluster, &options, format!("{now:.3}"));
@@ -77,11 +77,12 @@ impl Catalog {
 struct Planner<'a> {
     cluster: ClusterState<'a>,
     options: &'a ParseOptions,
-    /// The current time in the API's format, which sorts chronologically.
+    /// The current time as an RFC 3339 string in UTC, so comparing strings compares times.
     now: String,
     by_id: HashMap<&'a str, &'a Product>,
     by_sku: HashMap<Cow<'a, str>, Vec<&'a Product>>,
-    /// For each group, whether any of its products is on sale.
+    /// For each product group (the part of an id before the first dot), whether any of its products is on
+    /// sale.
     is_group_on_sale: HashMap<&'a str, bool>,
     /// The number of existing and planned products on each shard.
     shard_sizes: HashMap<ShardId, usize>,
@@ -110,7 +111,7 @@ impl<'a> Planner<'a> {
         planner
     }
 
-    /// Counts a product, and returns the number of products on its shard.
+    /// Adds one to the product count of the shard that owns `id`, and returns the new count.
     fn add_to_shard(&mut self, id: &str) -> usize {
         let Ok(id) = id.parse::<engine::ProductId>() else { return 0 };
         let count = self.shard_sizes.entry(id.shard(self.cluster.shards.get())).or_default();
@@ -118,8 +119,8 @@ impl<'a> Planner<'a> {
         *count
     }
 
-    /// Finds the existing product that an item refers to: by its `id` column, else by SKU, else by its
-    /// derived id.
+    /// Finds the existing product that a row refers to. Tries the row's `id` column, then its SKU, and then
+    /// the id that was generated for the row.
     fn find_existing(&self, parsed: &ParsedProduct) -> Result<Option<&'a Product>, FieldError> {
         let by_id = self.by_id.get(parsed.id.as_str()).copied();
         let by_sku =
@@ -159,8 +160,8 @@ impl<'a> Planner<'a> {
                     );
                     Err(("sku", message))
                 }
-                // Match an archived product with this SKU, so that the import does not put it on sale again
-                // under a new id.
+                // If an archived product has this SKU, return it. Otherwise the import would put that product
+                // on sale again under a new id.
                 None if !parsed.id_is_explicit => Ok(by_sku.first().copied()),
                 _ => Ok(by_id),
             },
@@ -285,7 +286,7 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Builds the request body from the item's fields, converting the price and merging the metadata.
+    /// Builds the request body from the row's fields, converting the price and merging the metadata.
     fn build_body(
         &self,
         parsed: &mut ParsedProduct,
@@ -339,8 +340,8 @@ impl<'a> Planner<'a> {
         }))
     }
 
-    /// Returns the body of the stock adjustment request, or `None` if the stock stays unchanged. Appends the
-    /// change of the total to `changes`.
+    /// Returns the body of the stock adjustment request, or `None` if the stock stays unchanged. Also appends
+    /// the old and new stock total to `changes`.
     fn stock_adjustment(
         &self,
         parsed: &mut ParsedProduct,
@@ -367,7 +368,8 @@ impl<'a> Planner<'a> {
         };
         let is_outdated = expected_sold.is_some_and(|sold| sold != stock.sold);
         if total == stock.total {
-            // Not an error, so that an interrupted import can be run again during a sale.
+            // Sales since the file was written cause only a warning here, so that an interrupted import can
+            // be run again during a sale.
             if is_outdated {
                 parsed.warnings.push("expected_sold is outdated, but the stock needs no change");
             }

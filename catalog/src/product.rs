@@ -25,10 +25,12 @@ pub struct Product {
     pub hold_seconds: u64,
     #[serde(default)]
     pub buyer_can_edit: bool,
+    /// Whether payment is refused until a reservation's extra charges, such as shipping, are set.
     #[serde(default)]
     pub require_charges: bool,
     #[serde(default)]
     pub waitlist: bool,
+    /// How long units are held for a buyer whose turn on the waitlist has come.
     pub offer_seconds: Option<u64>,
     /// The number of shards over which the stock is split. Each shard's share is a lane.
     #[serde(default = "one_lane")]
@@ -46,7 +48,7 @@ fn one_lane() -> u16 {
 /// The price of one unit.
 #[derive(Debug, Deserialize, Serialize)]
 pub struct Price {
-    /// In minor units.
+    /// The amount in the smallest currency unit, such as cents.
     pub amount: u64,
     /// A lowercase currency code.
     pub currency: String,
@@ -88,7 +90,7 @@ impl fmt::Display for FieldChange {
 }
 
 /// Returns the writable fields of `new` that differ from the product `old`. `new` is a product or a request
-/// body.
+/// body. A request's `paused` field is compared with the product's `status`.
 pub fn diff(old: &Value, new: &Value) -> Vec<FieldChange> {
     let paused = Value::Bool(old["status"] == "paused");
     let fields = new.as_object().into_iter().flatten();

@@ -1,5 +1,5 @@
-//! Turns a sheet's rows into items (parsed products). Each shop system has its own conventions for which rows
-//! are products, and for linking a variant to its article (parent product).
+//! Turns the rows of an imported spreadsheet into products. Shopify, WooCommerce and Vendure each have their
+//! own conventions for which rows are products, and for linking a variant to its article (parent product).
 
 use std::collections::HashMap;
 
@@ -12,7 +12,7 @@ use crate::report::FieldError;
 use crate::row::{CellKind, Sheet};
 use crate::{Error, ImportReport, Layout, ParseOptions, RowError, SizeLimits, id, money, time};
 
-/// Returns the valid items, and records all other rows in `report`.
+/// Returns the valid products, and records the invalid rows in `report`.
 pub(crate) fn read(
     sheet: &Sheet,
     options: &ParseOptions,
@@ -79,7 +79,8 @@ pub(crate) fn read(
     Ok(products)
 }
 
-/// Limits the memory used for inherited text, because every variant gets a copy of its article's cells.
+/// Fails if the variants would inherit too much text. Every variant gets a copy of its article's cells, so a
+/// small file could otherwise use a lot of memory.
 fn check_inherited_size(records: &[ProductRecord<'_>], limits: SizeLimits) -> Result<(), Error> {
     let mut cells = records.iter().filter_map(|record| record.article_row).flat_map(|row| &row.cells);
     cells
@@ -97,7 +98,7 @@ fn link_articles(records: &mut [ProductRecord<'_>]) {
         let keys = match record.layout {
             Layout::Shopify if is_named => [record.text("group").map(str::to_owned), None],
             Layout::WooCommerce if is_woocommerce_parent(record) => woocommerce_keys(record),
-            // A row without a name continues the article above it.
+            // A row without a name is another variant of the article above it.
             Layout::Vendure => {
                 last_named_row = if is_named { Some(record.row) } else { last_named_row };
                 record.article_row = last_named_row;
@@ -114,7 +115,7 @@ fn link_articles(records: &mut [ProductRecord<'_>]) {
     }
 }
 
-/// Parses a row into an item, or returns `None` if the row is not a product.
+/// Parses a row into a product, or returns `None` if the row does not describe one.
 fn read_product(
     record: &ProductRecord<'_>,
     now: Timestamp,
@@ -163,7 +164,7 @@ fn read_shopify(record: &ProductRecord<'_>) -> Result<Option<ParsedProduct>, Fie
     let handle = record.text("group").ok_or_else(|| missing_identifier_error("group"))?;
     let mut options: Vec<_> =
         ["option1", "option2", "option3"].iter().filter_map(|field| record.text(field)).collect();
-    // Shopify exports each additional image as a row without product data.
+    // Shopify exports each additional image as a row without product data. Skip such rows.
     if options.is_empty()
         && ["name", "sku", "price", "stock"]
             .iter()
@@ -222,7 +223,8 @@ fn read_woocommerce(record: &ProductRecord<'_>, now: Timestamp) -> Result<Parsed
         Some(parent) => id::derive(parent, &[&key(record)?]),
         None => id::derive(&key(record)?, &[]),
     };
-    // Applying the --stock default to each variation could oversell the stock that they share.
+    // "parent" means that the variations share their parent's stock. Reject the row, because giving each
+    // variation the default quantity from `--stock` could oversell that stock.
     if record.text("stock") == Some("parent") {
         let message = "variations cannot share their parent's stock; enter a quantity for each".to_owned();
         return Err(("stock", message));

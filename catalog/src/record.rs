@@ -1,4 +1,4 @@
-//! Maps a sheet's columns to fields, and reads a row by field name.
+//! Maps the columns of an imported spreadsheet to product fields, and reads a row by field name.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,8 @@ pub(crate) struct ColumnMap<'a> {
 }
 
 impl<'a> ColumnMap<'a> {
-    /// Maps the header, and records the layout and the ignored columns in `report`.
+    /// Matches the cells of the header row to product fields. Records the detected file format (`layout`) and
+    /// the ignored columns in `report`.
     pub(crate) fn new(sheet: &'a Sheet, report: &mut ImportReport) -> Result<ColumnMap<'a>, Error> {
         report.layout = detect_layout(&sheet.header).ok_or(Error::NoHeader)?;
         let mut columns = ColumnMap::default();
@@ -32,15 +33,15 @@ impl<'a> ColumnMap<'a> {
             }
         }
         for &(field, aliases) in report.layout.aliases() {
-            // Match the whole header first (form 0), then the header without a suffix such as `(EUR)` (form
-            // 1).
+            // Try the whole header first (`form` 0). Then try it without a suffix such as `(EUR)` (`form` 1).
             for (form, alias) in
                 [0, 1].into_iter().flat_map(|form| aliases.iter().map(move |alias| (form, alias)))
             {
                 let mut matches =
                     candidates.iter().filter(|(_, names)| names[form] == *alias).map(|(cell, _)| *cell);
                 let Some(first) = matches.next() else { continue };
-                // Vendure repeats a column for each language; the first is used.
+                // Exports from the Vendure shop system repeat a column for each language, as in `name:en`.
+                // Use the first such column. Any other repeated column is an error.
                 if let Some(second) = matches.find(|cell| !cell.text.contains(':')) {
                     return Err(Error::DuplicateColumn(first.text.to_string(), second.text.to_string()));
                 }
@@ -99,7 +100,7 @@ pub(crate) fn is_rounded_number(text: &str) -> bool {
     text.contains("E+") && text.replace(',', ".").parse::<f64>().is_ok()
 }
 
-/// Fields that a variant inherits from the row of its article (parent product) if its own cell is empty.
+/// Fields that a product variant inherits from its parent product's row if the variant's own cell is empty.
 const INHERITED_FIELDS: [&str; 16] = [
     "name",
     "description",
@@ -119,20 +120,20 @@ const INHERITED_FIELDS: [&str; 16] = [
     "lanes",
 ];
 
-/// A row, accessed by field name.
+/// A spreadsheet row that describes one product. Its cells are accessed by field name.
 #[derive(Clone, Copy)]
 pub(crate) struct ProductRecord<'a> {
     pub(crate) row: &'a Row,
     pub(crate) options: &'a ParseOptions,
     pub(crate) layout: Layout,
-    /// The row of this variant's article (parent product), if it has one.
+    /// The row of the parent product, if this row is a variant (such as one size of a shoe).
     pub(crate) article_row: Option<&'a Row>,
     pub(crate) columns: &'a ColumnMap<'a>,
     pub(crate) separator: DecimalSeparator,
 }
 
 impl<'a> ProductRecord<'a> {
-    /// Returns the record of this variant's article (parent product), or this record if it has none.
+    /// Returns the record of the parent product, or this record if it has no parent.
     pub(crate) fn article_record(&self) -> ProductRecord<'a> {
         ProductRecord { row: self.article_row.unwrap_or(self.row), ..*self }
     }

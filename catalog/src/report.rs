@@ -1,4 +1,5 @@
-//! The results of parsing and planning.
+//! The results of reading a product import file: its errors and warnings, and the API requests that import
+//! it.
 
 use std::collections::BTreeMap;
 
@@ -74,13 +75,13 @@ impl ImportReport {
 /// The name of an invalid field, and the message for it.
 pub(crate) type FieldError = (&'static str, String);
 
-/// The writes that import a file's valid rows.
+/// The API requests that import a file's valid rows.
 #[derive(Debug, Serialize)]
 pub struct ImportPlan {
     /// Invalid rows and warnings.
     #[serde(flatten)]
     pub report: ImportReport,
-    /// One step per valid row. Steps are independent and may run in any order.
+    /// One entry per valid row. The entries are independent and may be executed in any order.
     pub products: Vec<PlannedProduct>,
 }
 
@@ -109,7 +110,7 @@ pub enum ImportAction {
     Update {
         /// Old and new values, for display.
         changes: Vec<FieldChange>,
-        /// The product revision that the plan was validated against, sent as `If-Match`.
+        /// The product's revision when the import was planned. It is sent as `If-Match`.
         revision: u64,
         /// The body of a `PATCH`.
         patch: Option<Value>,

@@ -1,4 +1,4 @@
-//! Rows of cells: the common representation of all file formats.
+//! Rows of cells: the common representation of a product catalog file, whatever its format.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CellKind {
@@ -20,7 +20,7 @@ pub(crate) struct Cell {
 
 #[derive(Debug, Default)]
 pub(crate) struct Row {
-    /// Counted from 1, including blank rows.
+    /// The row's position in the file, counted from 1 and including blank rows.
     pub(crate) number: usize,
     /// Only the filled cells, so that memory does not depend on a sheet's dimensions.
     pub(crate) cells: Vec<Cell>,

@@ -1,4 +1,5 @@
-//! End-to-end catalog tests, which parse a file and check its import plan, and their helpers.
+//! Helpers for the end-to-end catalog tests. Those tests parse a product file and check the plan for
+//! importing it.
 
 mod files;
 mod planning;
@@ -21,7 +22,8 @@ fn euro_options() -> ParseOptions {
     }
 }
 
-/// Returns the plan as JSON, with the current time fixed at 2030-06-15.
+/// Plans the import of `file` into a cluster that already has `products`, and returns the plan as JSON. The
+/// current time is fixed at 2030-06-15.
 fn try_plan_import(
     file: impl AsRef<[u8]>,
     options: ParseOptions,
@@ -41,7 +43,7 @@ fn plan_import(file: impl AsRef<[u8]>) -> Value {
     try_plan_import(file, euro_options(), &[]).expect("a readable file")
 }
 
-/// Collects the value at the JSON `pointer` from each step of the plan.
+/// Collects the value at the JSON `pointer` from each entry in the plan's `products`.
 fn planned_values(plan: &Value, pointer: &str) -> Value {
     plan["products"].as_array().expect("steps").iter().map(|step| json!(step.pointer(pointer))).collect()
 }

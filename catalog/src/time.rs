@@ -39,7 +39,7 @@ pub fn parse_zone(name: &str) -> Result<TimeZone, Error> {
 /// Parses a time with a UTC offset, or a local time in `zone`. A date alone means the start of that day.
 pub fn parse(text: &str, zone: Option<&TimeZone>) -> Result<Timestamp, Error> {
     let text = text.trim();
-    // Shop exports put a space before the offset.
+    // Exports from e-commerce platforms put a space before the offset. Remove it before parsing.
     if let Ok(exact) = text.replace(" +", "+").replace(" -", "-").parse() {
         return Ok(exact);
     }

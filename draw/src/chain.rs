@@ -1,6 +1,6 @@
-//! A chain of drand, the public randomness beacon. A chain publishes a verifiable signature in each numbered
-//! round. This module has the schedule of the rounds, signature verification, and the documents that drand's
-//! HTTP relays serve.
+//! Describes a chain of drand, the public randomness beacon. A chain publishes a verifiable signature in each
+//! numbered round. This module computes when rounds are due, verifies signatures, and parses the documents
+//! that drand's HTTP relays serve.
 
 use blst::BLST_ERROR;
 use blst::min_sig::PublicKey;
@@ -31,7 +31,7 @@ const QUICKNET_PUBLIC_KEY: &str = "83cf0f2896adee7eb8b5f01fcad3912212c437e0073e9
 /// The parameters of a drand chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BeaconChain {
-    /// Identifies the chain in manifests and relay URLs.
+    /// Identifies the chain in relay URLs and in the published description of a lottery draw.
     pub hash: [u8; 32],
     /// A compressed point in G2.
     pub public_key: [u8; 96],
@@ -110,7 +110,7 @@ impl BeaconChain {
         unix_ms.saturating_sub(self.due_at_ms(1)).div_ceil(u64::from(self.period_seconds) * 1000) + 1
     }
 
-    /// Returns the Unix time at which the beacon signs `round`. Saturates.
+    /// Returns the Unix time at which the beacon signs `round`, or `u64::MAX` on overflow.
     pub fn due_at_ms(&self, round: u64) -> u64 {
         let since_genesis = round.saturating_sub(1).saturating_mul(self.period_seconds.into());
         self.genesis_seconds.saturating_add(since_genesis).saturating_mul(1000)
@@ -118,8 +118,9 @@ impl BeaconChain {
 
     /// Checks that `signature` is this chain's signature of `round`. Takes a few milliseconds of CPU.
     ///
-    /// A round has one valid signature, and blst accepts only its canonical encoding. The relay or operator
-    /// that supplies the signature therefore cannot influence the seed of a draw (lottery).
+    /// A round's signature seeds a lottery draw. Each round has one valid signature, and blst accepts only
+    /// its canonical encoding, so the relay or operator that supplies the signature cannot influence the
+    /// draw.
     pub fn verify(&self, round: u64, signature: &Signature) -> Result<(), BeaconError> {
         let key = PublicKey::key_validate(&self.public_key).map_err(|_| BeaconError::PublicKey)?;
         let result = blst::min_sig::Signature::sig_validate(signature, true)
@@ -176,8 +177,8 @@ struct ChainInfoScheme {
     name: String,
 }
 
-/// A relay's `/info` document. The serde aliases and `beacon_id` are the field names in version 2 of the
-/// relay API.
+/// A relay's `/info` document. Version 2 of the relay API uses the field names in the serde aliases, and
+/// sends `beacon_id` at the top level instead of in `metadata`.
 #[derive(Deserialize, Serialize)]
 pub(crate) struct ChainInfo {
     pub(crate) public_key: Hex<96>,

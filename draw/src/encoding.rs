@@ -1,4 +1,4 @@
-//! Hexadecimal, times and JSON in the documents that this crate reads and writes.
+//! Parses and formats the hexadecimal strings, times and JSON in lottery draw documents.
 
 use std::fmt;
 
@@ -9,8 +9,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 /// The length at which an error message is truncated. A parser's message can quote a value of any length.
 const MESSAGE_CHARS_MAX: usize = 300;
 
-/// Text that does not have the expected format. The message can quote that text, including control
-/// characters.
+/// The error for text that does not have the expected format. The message can quote that text, including
+/// control characters.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct FormatError(String);
@@ -48,10 +48,11 @@ pub fn format_time(unix_ms: u64) -> String {
     format!("{:.3}", time.unwrap_or(Timestamp::MAX))
 }
 
-/// Parses JSON. An error names the path of the invalid value, since a proof can be one very long line.
+/// Parses JSON. An error names the path of the invalid value, because a document can be one very long line.
 pub(crate) fn from_json<T: DeserializeOwned>(json: &[u8]) -> Result<T, FormatError> {
     serde_json::from_slice(json).map_err(|error| {
-        // Tracking the path allocates for every key, so only an invalid document pays for it.
+        // Tracking the path allocates for every key, so it is done in a second parse, and only after a
+        // failure.
         match serde_path_to_error::deserialize::<_, T>(&mut serde_json::Deserializer::from_slice(json)) {
             Err(with_path) if error.is_data() => FormatError::new(with_path),
             _ => FormatError::new(format_args!("invalid JSON: {error}")),

@@ -1,7 +1,7 @@
-//! A draw: a verifiable lottery for limited stock. Each buyer's entry has a random public ticket. The
-//! operator publishes a commitment (a hash of the entries and of the draw's terms, the manifest). A later
-//! signature from drand, a public randomness beacon, then seeds the ranking. A proof lets anyone repeat the
-//! computation.
+//! A verifiable lottery (a draw) for limited stock. Each buyer's entry has a random public ticket. The
+//! operator publishes a commitment, which is a hash of the entries and of the manifest (the draw's terms). A
+//! later signature from drand, a public randomness beacon, then seeds the ranking. The published [`Proof`]
+//! lets anyone repeat the computation.
 //!
 //! With H as SHA-256:
 //!
@@ -12,11 +12,13 @@
 //! ranking    = entries by H(seed ‖ ticket), ascending
 //! ```
 //!
-//! In ranking order, an entry wins if its quantity fits in the remaining stock of its product. The
-//! [`Manifest`] names a round of a [`BeaconChain`]. The commitment is published before that round is due, so the
-//! operator cannot know the seed while the entries can still change.
+//! In ranking order, an entry wins if its quantity fits in the remaining stock of its product.
 //!
-//! Only [`local`] reads a clock or opens a socket.
+//! The beacon publishes one signature per numbered round, and the [`Manifest`] names the round to use. The
+//! commitment is published before that round is due, so the operator cannot know the seed while the entries
+//! can still change.
+//!
+//! Only the [`local`] module reads a clock or opens a socket.
 
 mod chain;
 mod encoding;
@@ -37,7 +39,7 @@ pub use verify::{TicketResult, VerifyError, VerifyOptions, VerifyReport};
 /// An entry's public identifier. It reveals nothing about the buyer.
 pub type Ticket = [u8; 32];
 
-/// A beacon's BLS signature of one round: a compressed point in G1.
+/// The beacon's BLS signature for one round, encoded as a compressed point of the curve group G1.
 pub type Signature = [u8; 48];
 
 /// Returns the SHA-256 of the concatenated `parts`.
@@ -47,8 +49,8 @@ fn sha256(parts: &[&[u8]]) -> [u8; 32] {
     hasher.finish()
 }
 
-/// An incremental SHA-256 hasher. It uses ring, whose assembly is faster than the `sha2` crate on processors
-/// without SHA instructions.
+/// An incremental SHA-256 hasher. It uses the `ring` crate, which is faster than the `sha2` crate on
+/// processors without SHA instructions.
 struct Sha256(ring::digest::Context);
 
 impl Sha256 {

@@ -1,8 +1,8 @@
-//! A stand-in for the drand randomness beacon, with its own key, for tests, local clusters and the
-//! simulation.
+//! A stand-in for drand, the public service that publishes a signed random value in each numbered round. The
+//! stand-in has its own key, and is meant for tests and local clusters.
 //!
-//! Anyone who has the key can compute every round in advance, so a draw (lottery) that uses this beacon
-//! proves nothing to an entrant.
+//! Anyone who has the key can compute every round in advance, so this beacon cannot prove that a lottery is
+//! fair.
 
 use std::future::IntoFuture;
 use std::io;
@@ -24,7 +24,7 @@ use crate::chain::{ChainInfo, ChainMetadata, DOMAIN_SEPARATION_TAG, SCHEME, roun
 use crate::encoding::Hex;
 use crate::{BeaconChain, Signature, SignedRound, sha256};
 
-/// Signs rounds as drand's quicknet chain does. Equal arguments give an equal chain and equal signatures.
+/// Signs rounds as drand's "quicknet" chain does. Beacons created with the same arguments are identical.
 #[derive(Clone)]
 pub struct LocalBeacon {
     key: SecretKey,
@@ -60,12 +60,13 @@ impl LocalBeacon {
         self.chain.clone()
     }
 
-    /// Returns the relay's `/info` document, which [`BeaconChain::from_info_json`] reads.
+    /// Returns the JSON that a drand HTTP server serves at `/info`. [`BeaconChain::from_info_json`] parses
+    /// it.
     pub fn to_info_json(&self) -> String {
         self.info_json.clone()
     }
 
-    /// Signs `round`, whether or not it is due.
+    /// Signs `round`, even if its publication time has not come yet.
     pub fn sign(&self, round: u64) -> Signature {
         self.key.sign(&round_message(round), DOMAIN_SEPARATION_TAG, &[]).compress()
     }

@@ -1,4 +1,5 @@
-//! The terms of a draw (lottery). The draw's commitment is a hash of these terms and the entries.
+//! The terms of a lottery draw. Before the draw, a hash of these terms and the entries is published as the
+//! draw's commitment.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,11 +13,11 @@ use crate::encoding::{FormatError, Hex, format_time, from_json};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Manifest {
     pub group: String,
-    /// The hash of the randomness beacon's chain.
+    /// Identifies the chain of the drand randomness beacon, a public service that signs numbered rounds.
     pub chain: [u8; 32],
     /// The beacon round whose signature decides the draw.
     pub round: u64,
-    /// The Unix time at which entries close.
+    /// The Unix time after which buyers can no longer enter the draw.
     pub closes_at_ms: u64,
     /// Units to be drawn, by product id.
     pub stock: BTreeMap<String, u64>,

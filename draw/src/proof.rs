@@ -1,4 +1,4 @@
-//! The public proof of a draw (lottery) and its JSON format.
+//! The public proof of a lottery draw, and its JSON format.
 
 use std::borrow::Cow;
 use std::io::{self, BufWriter, Write};
@@ -10,11 +10,11 @@ use crate::{Entry, Manifest, Signature, Ticket};
 
 const PROOF_FORMAT_VERSION: u64 = 1;
 
-/// Everything that is needed to repeat a draw. Until the randomness beacon's round is due, the proof has no
-/// signature and no winners.
+/// Everything that is needed to repeat a draw. A public randomness beacon decides the draw with the signature
+/// that it publishes for a scheduled round. Until then, the proof has no signature and no winners.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proof {
-    /// The exact text of the [`Manifest`]. Formatting it again could change its hash.
+    /// The exact JSON text of the [`Manifest`] (the draw's terms). Reformatting it could change its hash.
     pub manifest: String,
     /// The entries, in any order.
     pub entries: Vec<Entry>,
@@ -23,7 +23,8 @@ pub struct Proof {
     pub signature: Option<Signature>,
     /// The winning tickets, in ranking order.
     pub winners: Option<Vec<Ticket>>,
-    /// Whether the commitment was made after the round was due.
+    /// Whether the commitment was made after the beacon's round was due, when the signature may have been
+    /// known.
     pub committed_late: bool,
 }
 
@@ -105,8 +106,8 @@ struct ProofDocument<'a> {
     late: bool,
 }
 
-/// Rejects an unsupported version during parsing, before a field of that version can cause a less useful
-/// error.
+/// Rejects an unsupported version as soon as it is parsed. Otherwise a later field in that version's format
+/// could cause a less useful error.
 fn supported_version<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
     match u64::deserialize(deserializer)? {
         PROOF_FORMAT_VERSION => Ok(PROOF_FORMAT_VERSION),

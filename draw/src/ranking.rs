@@ -1,5 +1,5 @@
-//! The formulas of the draw (lottery), as the crate documentation states them. Published proofs depend on
-//! every byte that is hashed here.
+//! Hashes and ranks the entries of a lottery draw, and selects the winners. Do not change which bytes are
+//! hashed, or the published proofs of earlier draws will no longer verify.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -16,7 +16,8 @@ pub struct Entry {
     pub quantity: u32,
 }
 
-/// Returns the commitment to a manifest and its entries, which must be sorted by ticket.
+/// Returns the hash that fixes a draw's parameters (`manifest_json`) and entries before the winners are
+/// drawn. `entries` must be sorted by ticket.
 pub fn compute_commitment<'a>(manifest_json: &str, entries: impl IntoIterator<Item = &'a Entry>) -> [u8; 32] {
     let mut hasher = Sha256::new();
     hasher.update(b"flashsale-draw-v1");
@@ -31,7 +32,8 @@ pub fn compute_commitment<'a>(manifest_json: &str, entries: impl IntoIterator<It
     hasher.finish()
 }
 
-/// Returns the seed of the ranking. The signature must have passed [`Chain::verify`](crate::Chain::verify).
+/// Returns the seed of the ranking. `signature` comes from a public randomness beacon, and must have passed
+/// [`BeaconChain::verify`](crate::BeaconChain::verify).
 pub fn compute_seed(commitment: &[u8; 32], signature: &Signature) -> [u8; 32] {
     sha256(&[commitment, &sha256(&[signature])])
 }

@@ -1,4 +1,7 @@
-//! Verifies the proof of a draw (lottery).
+//! Verifies the published proof of a lottery draw.
+//!
+//! The operator first publishes a commitment: a hash of the draw's entries and its manifest (its parameters
+//! and stock). A later round of a public randomness beacon then decides the winners.
 
 use std::collections::HashSet;
 
@@ -12,8 +15,8 @@ use crate::{BeaconChain, BeaconError, Entry, Manifest, Proof, Ticket};
 pub struct VerifyOptions {
     /// A ticket that must be in the draw.
     pub ticket: Option<Ticket>,
-    /// The commitment (the hash of the manifest and the entries), as fetched before the randomness beacon's
-    /// round was due. The proof alone cannot show that the commitment was made before then.
+    /// The commitment as the entrant fetched it before the beacon round was due. The proof alone cannot show
+    /// that the commitment existed by then.
     pub commitment: Option<[u8; 32]>,
 }
 
@@ -21,21 +24,21 @@ pub struct VerifyOptions {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifyReport {
     pub manifest: Manifest,
-    /// The Unix time at which the round was due.
+    /// The Unix time at which the beacon round was due.
     pub due_at_ms: u64,
     pub commitment: [u8; 32],
     pub entry_count: usize,
     pub winner_count: usize,
     /// Whether the commitment was compared with [`VerifyOptions::commitment`].
     pub timing_checked: bool,
-    /// The result of [`VerifyOptions::ticket`].
+    /// How the ticket in [`VerifyOptions::ticket`] did in the draw, if one was given.
     pub ticket_result: Option<TicketResult>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TicketResult {
     pub entry: Entry,
-    /// The position among all entries of the group, starting at 1.
+    /// The entry's position in the draw's ranking of all entries, starting at 1.
     pub rank: usize,
     pub won: bool,
 }
@@ -127,7 +130,8 @@ impl VerifyError {
 }
 
 impl Proof {
-    /// Repeats the draw with the beacon of `chain`, and returns the first thing that is wrong.
+    /// Recomputes the draw with the randomness of the beacon `chain`. Returns a summary if the proof is
+    /// valid, and otherwise the first error found.
     pub fn verify(&self, chain: &BeaconChain, options: &VerifyOptions) -> Result<VerifyReport, VerifyError> {
         let manifest = Manifest::from_json(&self.manifest).map_err(VerifyError::Manifest)?;
         let Manifest { round, closes_at_ms, .. } = manifest;
@@ -163,7 +167,8 @@ impl Proof {
         chain.verify(round, signature).map_err(VerifyError::Signature)?;
         let (ranking, winners) = self.rank(&manifest, signature);
         compare_winners(listed_winners, &winners)?;
-        // Checked last, so that a late proof that is also wrong is reported as wrong.
+        // Lateness is checked last, so that a proof with a late commitment and another error reports the
+        // other error.
         if self.committed_late {
             return Err(VerifyError::Late { round });
         }

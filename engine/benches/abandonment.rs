@@ -1,9 +1,9 @@
-//! Simulates, on the shard's own clock, a queue in which 70% of the buyers are no-shows: they are admitted
-//! but never reserve. Reports whether the product sells out, the longest time that a no-show keeps a slot
-//! (one of the queue's simultaneous admissions), and the median error of the estimated wait.
+//! Simulates a waiting-room queue in which 70% of the buyers are no-shows: they are admitted but never
+//! reserve. The other buyers reserve 2 to 30 seconds after their admission. Nine in ten of those then pay,
+//! after a median of one minute and at most nine minutes.
 //!
-//! The other buyers reserve 2 to 30 seconds after their admission. Nine in ten then pay, after a median of
-//! one minute and at most nine.
+//! The queue has a fixed number of slots, and each admitted buyer occupies one. Reports whether the product
+//! sells out, how long a no-show keeps a slot at most, and the median error of the estimated wait.
 
 mod harness;
 
@@ -19,7 +19,7 @@ use harness::queue::{GROUP, PRODUCT, buyer_id, join_command, queue_settings, set
 use harness::{Options, Reporter, ShardFixture};
 
 const SLOTS: u32 = 500;
-/// The rate of admissions counts as steady after this many admission periods.
+/// The admission rate counts as steady after this many multiples of the queue's `admission_duration`.
 const WARM_UP_PERIODS: u64 = 2;
 const SAMPLE_INTERVAL: DurationMillis = DurationMillis::from_secs(7);
 
@@ -119,8 +119,8 @@ impl QueueSimulation {
         self.fixture.shard.buyer_entry(&WaitingListName::Queue(parse_text(GROUP)), &buyer_id(number)).ok()
     }
 
-    /// Applies a batch at the next action or deadline. Returns false if the shard has nothing left to wait
-    /// for.
+    /// Advances the simulated clock to the next action or shard deadline, and applies one command batch.
+    /// Returns false if there is nothing left to wait for.
     fn step(&mut self) -> bool {
         let (Some(deadline), Some(&(time, action))) =
             (self.fixture.shard.next_deadline(), self.actions.first())
@@ -235,7 +235,7 @@ impl QueueSimulation {
     }
 }
 
-/// Returns a number below `bound` that depends only on the other arguments.
+/// Returns a pseudo-random number below `bound`. The same arguments always give the same number.
 fn deterministic_random(subject: u64, purpose: u64, bound: u64) -> u64 {
     splitmix64(splitmix64(subject) ^ purpose) % bound
 }

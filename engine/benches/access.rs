@@ -1,6 +1,8 @@
-//! Measures queues, waitlists and draws (lotteries) with 10^6 buyers: memory, the cost of a join and of a
-//! poll, and the longest batch of each job that spans many batches, such as a shuffle. The `abandonment`
-//! benchmark simulates a sale in which most buyers never return.
+//! Benchmarks waiting-room queues, waitlists and lottery draws with a million buyers.
+//!
+//! It measures the memory per buyer, and the time to join a queue and to poll a place in it. For jobs that
+//! span many command batches, such as shuffling a queue, it measures the longest batch. The separate
+//! `abandonment` benchmark simulates a sale in which most buyers never return.
 
 mod harness;
 
@@ -58,7 +60,8 @@ fn measure_shuffle(report: &Reporter, buyers: u64) -> ShardFixture {
     fixture
 }
 
-/// Compares reading a random buyer's place with the leader's refusal of a request for a sold-out product.
+/// Compares the time of two reads: looking up a random buyer's place in the queue, and refusing a reservation
+/// request for a sold-out product.
 fn compare_polls(report: &Reporter, queue: &ShardFixture, buyers: u64) {
     let mut sold_out = ShardFixture::with_terms(buyers / 8, DAY, PaymentMode::External);
     sold_out.fill_with_holds(buyers / 8 * 8, false);
@@ -128,7 +131,8 @@ fn measure_draw(report: &Reporter, buyers: u64) {
         offer_duration: None,
         message: None,
     }))]);
-    // The shard does not read tickets, so they need not differ.
+    // A ticket identifies a lottery entry to the public. The shard does not read it, so all entries share
+    // one.
     join_all(
         &mut fixture,
         0..buyers,
@@ -183,12 +187,13 @@ fn join_all(fixture: &mut ShardFixture, buyers: Range<u64>, request: &JoinReques
         .sum()
 }
 
-/// Applies empty batches while the job has work due, as the leader does. Returns the time of each batch of
-/// the job.
+/// Finishes a job that spans many batches, by applying empty batches while work is due, as a shard's leader
+/// does. Returns the time of each batch, starting with `first`.
 fn finish_job(fixture: &mut ShardFixture, first: Timing) -> Vec<Timing> {
     let mut batches = vec![first];
     while fixture.shard.next_deadline().is_some_and(|deadline| deadline <= fixture.now) {
-        // A batch's budget of steps grows with the time since the previous batch. 20 ms gives the maximum.
+        // The work allowed in a batch grows with the time since the previous batch. It is highest after 20
+        // ms.
         fixture.now.0 += 20;
         batches.push(fixture.execute([]));
     }

@@ -1,8 +1,8 @@
 //! Measures the cost of applying each kind of command.
 //!
-//! A shard with 10^5 live holds (unpaid reservations) applies batches of 1,000 commands of one kind, with and
-//! without idempotency keys. Each batch operates on the reservations left by the previous batch. The provider
-//! payment sequence runs without keys only.
+//! A shard with 100,000 unpaid reservations applies batches of 1,000 commands of one kind. Each batch
+//! operates on the reservations left by the previous batch. Commands are measured with and without
+//! idempotency keys, except that payments through the payment provider are measured only without keys.
 
 mod harness;
 
@@ -16,7 +16,7 @@ use harness::{BATCH_SIZE, DAY, Options, ROUNDS, Reporter, SHARD, ShardFixture, T
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// A kind of command, built from a reservation number.
+/// A kind of command to measure. `build` creates the command for the reservation with the given number.
 struct CommandKind {
     name: &'static str,
     build: fn(&ShardFixture, u64) -> Command,
@@ -28,7 +28,7 @@ const fn succeeding_kind(name: &'static str, build: fn(&ShardFixture, u64) -> Co
     CommandKind { name, build, succeeds: true }
 }
 
-/// The commands measured for a product whose payment the shop collects itself.
+/// The commands measured for a product whose payment the merchant collects itself.
 const EXTERNAL_PAYMENT_COMMANDS: [CommandKind; 9] = [
     succeeding_kind("reserve", |fixture, number| fixture.reserve_command(number, number)),
     succeeding_kind("checkout", |_, number| {
@@ -47,7 +47,7 @@ const EXTERNAL_PAYMENT_COMMANDS: [CommandKind; 9] = [
     succeeding_kind("adjust stock", adjust_stock_command),
 ];
 
-/// The commands of a successful provider payment, in order.
+/// The commands of a successful payment through the payment provider, in order.
 const PROVIDER_PAYMENT_COMMANDS: [CommandKind; 7] = [
     succeeding_kind("reserve, provider mode", |fixture, number| fixture.reserve_command(number, number)),
     succeeding_kind("pay", |_, number| pay_command(number)),

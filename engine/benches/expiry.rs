@@ -1,9 +1,9 @@
 //! Measures the total cost and the longest batch when 10^6 holds (unpaid reservations) expire within one
 //! second.
 //!
-//! Like the leader, the benchmark advances log time (the shard's replicated clock) in slices of about 5,000
-//! timers (`Shard::capped_batch_time`) and applies an empty batch per slice. The holds expire at 1,000 or 100
-//! distinct instants, and are purged a day later.
+//! Like a shard's leader, the benchmark advances the shard's clock in slices, so that about 5,000 timers fire
+//! in each slice (see `Shard::capped_batch_time`). It applies one empty batch of commands per slice. The
+//! holds expire at 1,000 or 100 distinct instants, and their records are deleted a day later.
 
 mod harness;
 
@@ -47,7 +47,8 @@ fn main() {
     }
 }
 
-/// Creates holds for new buyers that expire at `instants` distinct times, one millisecond apart.
+/// Creates a shard with `holds` holds, each for a new buyer. The holds expire at `instants` distinct times,
+/// one millisecond apart.
 fn filled_fixture(holds: u64, instants: u64) -> ShardFixture {
     let mut fixture = ShardFixture::new(HOLD_DURATION);
     let per_instant = (holds / instants).max(1);

@@ -1,16 +1,19 @@
 //! Measures the memory used per live hold (unpaid reservation) and per idempotency record.
 //!
-//! Counts the bytes that stay allocated as a shard grows. A table is half empty right after it grows, so
-//! several sizes within one doubling are sampled, and the minimum and maximum are printed. The allocator adds
-//! 8 to 24 bytes per allocation, and only a new buyer's id is allocated separately. That overhead appears in
-//! the resident size, which is measured first, before any memory has been freed.
+//! The benchmark counts the bytes that stay allocated as a shard grows. A hash table is half empty right
+//! after it doubles, so the result depends on the shard's size. The benchmark therefore samples sizes between
+//! a base size and twice that size, and prints the minimum and maximum.
+//!
+//! These counts exclude the allocator's overhead of 8 to 24 bytes per allocation. A hold needs an allocation
+//! of its own only for the id of a new buyer. The process's resident size includes the overhead. It is
+//! measured first, before any memory has been freed.
 
 mod harness;
 
 use allocation_counter::measure;
 use harness::{BATCH_SIZE, BuyerMix, DAY, Options, Reporter, ShardFixture, resident_bytes};
 
-/// The number of shard sizes sampled between `base` and twice `base`.
+/// The number of shard sizes sampled between the base size and twice that size.
 const SIZE_SAMPLES: u64 = 8;
 
 fn main() {

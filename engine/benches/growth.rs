@@ -1,8 +1,8 @@
 //! Measures the slowest batch of 1,000 reservation requests while a shard grows to 10^7 live holds (unpaid
 //! reservations).
 //!
-//! Table resizes, array reallocations and tree splits show up here, but so does other load on the machine.
-//! The report therefore includes CPU time next to wall time, and the tenth slowest batch.
+//! Hash table resizes, array reallocations and tree splits cause slow batches, but so does other load on the
+//! machine. The output therefore includes CPU time next to wall time, and the tenth slowest batch.
 
 mod harness;
 

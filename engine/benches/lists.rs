@@ -10,7 +10,7 @@ use engine::lists::{self, ListFilter, ShardLists};
 use engine::view::ReservationStatus;
 use harness::{BATCH_SIZE, BuyerMix, DAY, Options, ROUNDS, Reporter, ShardFixture, Timing};
 
-/// The same allocator as the server.
+/// The same allocator that the flashsale server uses.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -1,9 +1,9 @@
 //! Measures the cost of refusing a reservation request for a sold-out product.
 //!
-//! The leader checks each request before proposing it (`Shard::check_attempt`), so nearly all requests in a
-//! flash sale end there. The check is measured for new and known buyers, with 10^3 and 10^6 live holds
-//! (unpaid reservations). The last case applies a whole batch, as happens when the stock runs out after the
-//! requests were proposed.
+//! A shard's Raft leader calls `Shard::check_attempt` before it proposes a request, and that check refuses
+//! nearly all requests in a flash sale. The benchmark times the check for new and known buyers, with 10^3 and
+//! 10^6 live holds (unpaid reservations). It also times applying a batch in which every request is refused.
+//! Such a batch occurs when the stock runs out after the requests were proposed.
 
 mod harness;
 
@@ -41,15 +41,15 @@ fn main() {
     }
 }
 
-/// Returns a shop whose entire stock is in `live_holds` holds.
+/// Returns a shard whose entire stock is reserved by `live_holds` holds.
 fn sold_out_fixture(live_holds: u64) -> ShardFixture {
     let mut fixture = ShardFixture::with_terms(live_holds / 8, DAY, PaymentMode::External);
     fixture.fill_with_holds(live_holds / 8 * 8, false);
     fixture
 }
 
-/// Times the check of one batch. The batch is built just before, so it is in the CPU cache, as a freshly
-/// decoded batch would be.
+/// Times the check of one batch. The batch is built right before the check, so it is in the CPU cache, as a
+/// freshly decoded batch would be.
 fn time_batch(fixture: &mut ShardFixture, buyers: BuyerMix) -> Timing {
     let commands = fixture
         .next_reserve_batch(BATCH_SIZE, buyers, false)
@@ -63,7 +63,8 @@ fn time_batch(fixture: &mut ShardFixture, buyers: BuyerMix) -> Timing {
     .0
 }
 
-/// Prefetches and checks the reservation requests, as the leader does with its queue.
+/// Prefetches the state that the reservation requests need and then checks them, as a leader does with queued
+/// requests.
 fn check_attempts(fixture: &ShardFixture, attempts: &[Command]) {
     fixture.shard.prefetch(attempts.iter().map(|command| (command, None)));
     for attempt in attempts.iter().filter_map(Command::reservation_attempt) {

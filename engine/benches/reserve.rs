@@ -1,8 +1,8 @@
 //! Measures the cost of a reservation as the number of live holds grows.
 //!
 //! A shard with 10^3, 10^5 or 10^7 live holds applies batches of 1,000 requests from new or known buyers,
-//! with and without idempotency keys. A round adds at most 5% to the holds, except at 10^3, where it adds one
-//! batch. The last two cases measure the cost of retaining events for an outbox consumer.
+//! with and without idempotency keys. Each timed round adds at most 5% to the holds, but at least one batch.
+//! The last two cases measure the cost of retaining events that an outbox consumer has not acknowledged.
 
 mod harness;
 
@@ -12,7 +12,7 @@ use harness::{BATCH_SIZE, BuyerMix, DAY, Options, ROUNDS, Reporter, ShardFixture
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// The largest shard that is rebuilt for every round. Larger ones take too long to fill.
+/// Shards with up to this many holds are rebuilt for every round. Larger ones take too long to fill.
 const REBUILD_HOLDS_MAX: u64 = 100_000;
 
 fn main() {
@@ -51,7 +51,7 @@ fn main() {
     }
 }
 
-/// Returns a shop with `live_holds` holds. Large shops are reused.
+/// Returns a shard filled with `live_holds` holds. Above [`REBUILD_HOLDS_MAX`], reuses the one in `fixture`.
 fn filled_fixture(fixture: &mut Option<ShardFixture>, live_holds: u64) -> &mut ShardFixture {
     if live_holds <= REBUILD_HOLDS_MAX {
         *fixture = None;

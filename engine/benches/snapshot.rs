@@ -50,7 +50,8 @@ fn main() {
     }
 }
 
-/// Applies batches from random known buyers. Returns the total time and the time of the slowest batch.
+/// Applies batches of reservations from random existing buyers. Returns the total time and the time of the
+/// slowest batch.
 fn time_writes(fixture: &mut ShardFixture, live_holds: u64) -> (Timing, Timing) {
     let time_batch = |_| fixture.reserve(BATCH_SIZE, BuyerMix::Existing(live_holds), false);
     let add = |(sum, max): (Timing, Timing), timing: Timing| (sum + timing, max.max(timing));

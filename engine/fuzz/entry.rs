@@ -40,7 +40,7 @@ pub(crate) fn decode_event_block(bytes: &[u8]) -> Option<EventBlock> {
     Some(block)
 }
 
-/// Decodes an archived order, reads it as a node does, and checks that it round-trips.
+/// Decodes an archived order. Checks that its accessors agree with each other and that it round-trips.
 pub(crate) fn decode_archived_order(bytes: &[u8]) -> Option<ArchivedOrder> {
     let order = codec::decode::<ArchivedOrder>(bytes).ok()?;
     assert_eq!(ArchiveTotals::from_orders([&order]).order_count(Some(order.view().status)), 1);

@@ -1,8 +1,9 @@
 //! The deterministic core of flashsale: products, holds, limits, idempotency, payment sagas and orders as one
 //! pure state machine.
 //!
-//! Nothing that is applied, hashed or encoded depends on a clock, randomness, IO, threads or hash map order,
-//! so the same batches produce the same state on every replica. `engine/clippy.toml` enforces this.
+//! Applying commands, hashing the state and encoding it never depend on a clock, randomness, IO, threads or
+//! hash map order. The same command batches therefore produce the same state on every replica.
+//! `engine/clippy.toml` enforces this.
 
 pub mod lanes;
 pub mod lists;

@@ -1,7 +1,4 @@
-//! The state machine of one shard, a partition of the products that is replicated as one Raft group.
-//!
-//! A batch is the commands of one log entry, and log time is the leader's timestamp on it. The state machine version
-//! fixes how commands are applied, so that replicas agree during a rolling upgrade.
+//! The state machine of one shard. A shard is a partition of the products, replicated as one Raft group.
 
 mod admission;
 mod advance;
@@ -51,10 +48,12 @@ use crate::types::{
 /// The state of one shard. An unpaid reservation takes about 200 bytes with its indexes, timer and buyer, and
 /// an idempotency record about 64 bytes.
 ///
-/// Only [`Shard::apply`] changes it. Equal batches produce equal states, which [`Shard::state_hash`] can verify.
+/// Only [`Shard::apply`] changes the replicated state. It applies a batch: the commands of one log entry.
+/// Equal batches produce equal states, which [`Shard::state_hash`] can verify.
 pub struct Shard {
     pub(crate) id: ShardId,
     pub(crate) now: UnixMillis,
+    /// Selects how commands are applied, so that replicas agree during a rolling upgrade.
     pub(crate) state_machine_version: u16,
     /// The newest state machine version that this replica supports. Not replicated.
     pub(crate) max_state_machine_version: u16,
@@ -72,11 +71,10 @@ pub struct Shard {
     pub(crate) pending_tasks: PendingTaskIndex,
     /// The event consumers and their positions in the event stream.
     pub(crate) outbox: Outbox,
-    /// The events that the node has not yet taken for its journal (the files that store events). Not
-    /// replicated.
+    /// The events that the node has not yet taken to write to its event files. Not replicated.
     pub(crate) event_blocks: Vec<EventBlock>,
-    /// Events up to this sequence number need not be added to `event_blocks`, because the journal does not
-    /// need them. Not replicated.
+    /// The node's event files already contain the events up to this sequence number, so those events need not
+    /// be added to `event_blocks`. Not replicated.
     pub(crate) journaled_through: u64,
     /// The list of archive files, which hold the orders of finished sales.
     pub(crate) archive: ArchiveManifest,
@@ -88,10 +86,11 @@ pub struct Shard {
     pub(crate) waiting_lists: WaitingLists,
     /// For each payment provider account, the time up to which its events have been handled.
     pub(crate) provider_cursors: BTreeMap<AccountName, UnixMillis>,
-    /// A compare-and-set value that the shard stores for the node and does not interpret.
+    /// A compare-and-set value that the shard does not interpret. Nodes store the cluster's layout in it.
     pub(crate) cas_value: CasRegister,
     pub(crate) stats: StatsByProduct,
-    /// The sum of all object digests. A changed product's digest is updated at the end of the batch.
+    /// The sum of the hashes of all stored objects, used in the state hash. When a product changes, its hash
+    /// is updated only at the end of the batch.
     pub(crate) digest: DigestSum,
 }
 
@@ -128,8 +127,7 @@ impl Shard {
         }
     }
 
-    /// Overrides [`MAX_STATE_MACHINE_VERSION`] as the newest supported state machine version, so that tests can simulate
-    /// rolling upgrades.
+    /// Overrides [`MAX_STATE_MACHINE_VERSION`], so that tests can simulate rolling upgrades.
     #[must_use]
     pub fn with_max_state_machine_version(self, version: u16) -> Shard {
         Shard { max_state_machine_version: version, ..self }
@@ -139,7 +137,7 @@ impl Shard {
         self.id
     }
 
-    /// Returns the log time of the last batch.
+    /// Returns the leader's timestamp on the last applied batch.
     pub fn now(&self) -> UnixMillis {
         self.now
     }
@@ -188,8 +186,9 @@ impl Shard {
         Some(self.products.at(slot).view(self.now))
     }
 
-    /// Returns each product that changed since the last call, or all products after a snapshot load. The
-    /// change set is not replicated, and grows to at most one entry per product. Call this after each apply.
+    /// Returns each product that changed since the last call, or all products after a snapshot load. Call
+    /// this after each [`Shard::apply`]. The record of changes is not replicated, and has at most one entry
+    /// per product.
     pub fn take_changed_products(&mut self) -> Vec<ProductView> {
         let slots = self.products.take_changed();
         slots.into_iter().map(|slot| self.products.at(slot).view(self.now)).collect()
@@ -197,7 +196,7 @@ impl Shard {
 
     /// Returns the sales statistics of products whose reservations or orders changed since the last call.
     /// After a snapshot load, returns the statistics of all products that have reservations or orders. The
-    /// change set is not replicated.
+    /// record of changes is not replicated.
     pub fn take_changed_stats(&mut self) -> Vec<(ProductId, SalesStats)> {
         let changed = self.stats.take_changed();
         changed.into_iter().map(|(slot, stats)| (self.products.at(slot).id.clone(), stats)).collect()

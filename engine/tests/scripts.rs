@@ -1,4 +1,4 @@
-//! Golden scripts: sequences of commands, each followed by its expected output.
+//! Runs the golden-file tests in `scripts/`. Each script lists shard commands and their expected output.
 //!
 //! `scripts/README.md` describes the syntax. After an intended change, regenerate the output with
 //! `UPDATE_SCRIPTS=1 cargo test -p engine --test scripts` and review the diff.
@@ -49,9 +49,9 @@ fn snapshot_reloads_do_not_change_script_output() {
     }
 }
 
-/// Prefixes of the refusals that the scripts must cover. Invariant violations and the limits on products and
-/// provider cursors are impractical to script, so `engine/limits.rs` and the unit tests of `shard` cover
-/// them.
+/// Prefixes of the refusal messages that must appear in the scripts. Some refusals are impractical to script:
+/// invariant violations, and the limits on the number of products and of payment event cursors.
+/// `engine/limits.rs` and the unit tests of the `shard` module cover those.
 const REQUIRED_REFUSALS: [&str; 101] = [
     "not ready",
     "too late",

@@ -1,7 +1,7 @@
 //! Measures the per-request cost of request ids.
 //!
-//! Prints the CPU time in nanoseconds to generate an id, scope it to a future and set the response header.
-//! Run with `cargo bench -p gateway --bench names`.
+//! Prints the CPU time in nanoseconds to generate an id, run a future with it as the current request id, and
+//! set the response header. Run with `cargo bench -p gateway --bench names`.
 
 #![allow(clippy::print_stdout, clippy::unwrap_used)]
 

@@ -1,8 +1,9 @@
 //! Measures memory use and fan-out latency with 20,000 subscribers to one product's stock stream.
 //!
-//! The gateway runs in this process, backed by the real engine. The subscribers run in a child process on the
-//! same machine. Prints the memory per stream, the time from a reservation until the last subscriber sees it,
-//! and this process's CPU time per change and while idle.
+//! The HTTP server runs in this process, backed by the real inventory state machine. The subscribers run in a
+//! child process on the same machine. The benchmark prints the memory per stream and the time from a
+//! reservation until the last subscriber sees it. It also prints this process's CPU time per stock change and
+//! while idle.
 //!
 //! Run with `cargo bench -p gateway --bench streams -- 5000`. The argument is the number of subscribers.
 
@@ -33,11 +34,11 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// File descriptors reserved for uses other than streams.
 const RESERVED_FILE_DESCRIPTORS: u64 = 50;
 const STOCK_CHANGE_COUNT: u64 = 20;
-/// Idle period that covers one heartbeat on every stream.
+/// How long idle CPU time is measured. It is long enough for every stream to send one heartbeat.
 const IDLE_PERIOD: Duration = Duration::from_secs(15);
 
 fn main() {
-    // Disable huge pages, as the server does. With huge pages, untouched memory counts as resident.
+    // Disable huge pages, as the production server does. With them, untouched memory counts as resident.
     rustix::thread::disable_transparent_huge_pages(true).unwrap();
     let files_max = raise_open_file_limit();
     let arguments: Vec<String> = std::env::args().collect();

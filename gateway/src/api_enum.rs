@@ -1,4 +1,4 @@
-//! The API names of engine enums.
+//! The strings that represent enum variants in the HTTP API.
 
 use engine::view::{CaptureStatus, OrderStatus, PaymentStatus, RefundStatus, ReservationStatus};
 use engine::waiting_lists::{DrawPhase, QueueState, SaleModeKind};

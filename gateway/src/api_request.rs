@@ -21,7 +21,7 @@ use crate::problem::Problem;
 pub(crate) struct ApiRequest {
     pub(crate) headers: HeaderMap,
     pub(crate) deadline: Instant,
-    /// Address that the request is rate limited by, if any.
+    /// The address whose rate limit this request counts against, if any.
     pub(crate) client_ip: Option<IpAddr>,
     uri: Uri,
     body: Body,

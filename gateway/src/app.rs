@@ -42,7 +42,7 @@ pub struct App(Arc<AppState>);
 /// The state of one listener's [`App`].
 pub(crate) struct AppState {
     pub(crate) router: Router,
-    /// Handler that serves the most frequent requests without the router, if this listener accepts them.
+    /// Serves the most frequent routes without the router. It is `None` if this listener lacks those routes.
     pub(crate) fast_path: Option<FastPathHandler>,
     /// `None` on a listener without rate limits.
     pub(crate) limiter: Option<Arc<Limiter>>,
@@ -52,9 +52,9 @@ pub(crate) struct AppState {
     pub(crate) backoff: AdaptiveBackoff,
     pub(crate) drain_flag: DrainFlag,
     pub(crate) cors: Cors,
-    /// Whether the `Cookie` header is removed from requests. Set on the public listener if there is an admin
-    /// listener. Browsers send a host's cookies to all of its ports, so a script on the sale page could
-    /// otherwise use an operator's session.
+    /// Whether the `Cookie` header is removed from requests. It is set on the public listener if operators
+    /// have a separate admin listener. Browsers send a host's cookies to all of its ports, so a script on a
+    /// public page could otherwise use an operator's session.
     pub(crate) ignores_cookies: bool,
     pub(crate) connection_config: ConnectionConfig,
     pub(crate) stream_publisher: Arc<dyn StreamPublisher>,
@@ -65,7 +65,7 @@ pub(crate) struct AppState {
 const PAYMENT_HEADROOM: i64 = 2_000;
 
 /// Number of operator requests that may be in flight beyond `in_flight_max`, so that operators can pause a
-/// sale under overload. It is large because requests that are about to be shed also count briefly.
+/// sale under overload. The margin is large because a request that is shed briefly counts as in flight too.
 const OPERATOR_HEADROOM: i64 = PAYMENT_HEADROOM + 1_000;
 
 impl App {
@@ -112,12 +112,11 @@ impl App {
         self.respond_checked(Ok(()), peer, request)
     }
 
-    /// Like [`App::respond`], but responds with the error in `head_check` (the caller's validation of the
-    /// request head), if there is one.
+    /// Like [`App::respond`], but if `head_check` is an error, responds with that error. `head_check` is the
+    /// result of the caller's validation of the request line and headers.
     ///
-    /// Not an `async fn`, whose future would hold two copies of the request. For the same reason it avoids an
-    /// `async` block that awaits a future created outside the block. Every reservation request creates this
-    /// future, so its size matters.
+    /// Every reservation request creates this future, so it must stay small. An `async fn` would store the
+    /// request twice. So would an `async` block that awaits a future created outside the block.
     pub(crate) fn respond_checked<B: RequestBody>(
         self,
         head_check: Result<(), Problem>,
@@ -167,15 +166,15 @@ impl App {
         async move {
             let path = request.uri().path();
             let admitted = match self.0.limiter.as_ref().filter(|_| !is_monitoring_path(path)) {
-                // A monitoring endpoint or the admin listener. Letting the caller request tracing is safe
-                // here: monitoring is never traced, and only operators use the admin listener.
+                // This request is for a monitoring endpoint or arrived on the admin listener. Its caller may
+                // safely ask for a trace: monitoring is never traced, and only operators use the admin
+                // listener.
                 None => Ok(AdmittedRequest { may_request_trace: true, ..AdmittedRequest::default() }),
                 Some(limiter) if is_provider_webhook(path) => {
                     Ok(limiter.admit_webhook(peer, request.headers()))
                 }
                 Some(limiter) if routes::is_poll(&request) => Ok(limiter.admit_poll(peer, request.headers())),
-                // A shared cache stores these responses, so they must not carry one client's rate limit
-                // headers.
+                // A shared HTTP cache may store these responses, so omit the client's rate limit headers.
                 Some(limiter) if routes::is_public_download(&request) => limiter
                     .admit_request(peer, request.headers())
                     .map(|admitted| AdmittedRequest { quota: None, ..admitted }),
@@ -206,8 +205,8 @@ impl App {
         }
     }
 
-    /// Routes the request, or sheds it if too many are in flight. Consumes the request before creating the
-    /// future, so that each layer does not store its own copy.
+    /// Routes the request, or sheds it if too many are in flight. The request is passed on before the future
+    /// is created, so that the future need not store another copy of the request.
     fn respond_with_load_shedding(
         &self,
         client: Option<IpAddr>,
@@ -256,9 +255,9 @@ impl App {
         }))
     }
 
-    /// Counts the request as in flight, or returns `None` at the limit. Probes and metrics always pass,
-    /// because they are needed to diagnose overload. Payment provider webhooks have a separate limit, so that
-    /// slow senders cannot crowd out buyers.
+    /// Counts the request as in flight, or returns `None` at the limit. Health probes and metrics requests
+    /// always pass, because they are needed to diagnose overload. Payment provider webhooks are not counted
+    /// here. They have their own limit elsewhere, so that slow webhook senders cannot crowd out buyers.
     fn acquire_permit(&self, client: Option<IpAddr>, request: &Request) -> Option<InFlightPermit> {
         let path = request.uri().path();
         if is_provider_webhook(path) {
@@ -295,8 +294,8 @@ impl App {
     }
 }
 
-/// Makes `/docs/` the same route as `/docs`. `/metrics/` is not trimmed, because it would bypass a proxy rule
-/// that blocks exactly `/metrics`.
+/// Removes a trailing slash, so that `/docs/` matches `/docs`. `/metrics/` keeps its slash. Otherwise a
+/// client could use it to get past a reverse proxy that blocks exactly `/metrics`.
 fn trim_trailing_slash(uri: &mut http::Uri) {
     let Some(path) = uri.path().strip_suffix('/').filter(|path| !matches!(*path, "" | "/metrics")) else {
         return;
@@ -307,8 +306,8 @@ fn trim_trailing_slash(uri: &mut http::Uri) {
     }
 }
 
-/// Hides the buyer id in a path, because the log would keep the id after the buyer's data is erased. It also
-/// hides the id in mistyped paths that match no route.
+/// Hides the buyer id in a path, because the log would keep the id after the buyer's data is erased. Mistyped
+/// paths that match no route are covered too.
 fn loggable_path(path: &str) -> &str {
     match path.trim_start_matches('/').trim_start_matches("v1/").split_once('/') {
         Some(("buyer" | "buyers", rest)) if rest != "erase" => "/v1/buyers/{id}/erase",
@@ -319,19 +318,18 @@ fn loggable_path(path: &str) -> &str {
     }
 }
 
-/// Returns whether `path` is a health probe or the metrics endpoint.
 fn is_monitoring_path(path: &str) -> bool {
     matches!(path, "/healthz" | "/readyz" | "/metrics")
 }
 
-/// Returns whether `path` receives the payment provider's webhooks, which are signed and come from only a few
-/// addresses.
+/// Returns whether `path` is the endpoint for the payment provider's webhooks. They get their own limits,
+/// because they are signed and come from only a few addresses.
 fn is_provider_webhook(path: &str) -> bool {
     path == routes::PROVIDER_WEBHOOK_PATH
 }
 
-/// Starts the request's span if it is sampled. Runs after rate limiting, because a trusted caller can ask for
-/// all its requests to be traced.
+/// Starts the request's trace span if the request is sampled. Call it after rate limiting, which decides
+/// whether the caller is trusted to force tracing (`may_request_trace`).
 fn start_span(request: &Request, may_request_trace: bool) -> Option<Span> {
     if is_monitoring_path(request.uri().path()) {
         return None;
@@ -346,8 +344,8 @@ fn start_span(request: &Request, may_request_trace: bool) -> Option<Span> {
     Some(span)
 }
 
-/// Returns the path of the resource that the request created. Logging it links the request to later work on
-/// that resource, which is logged under the resource's id.
+/// Returns the path of the resource that the request created. The path contains the resource's id, so logging
+/// it links the request to later log lines about that resource.
 fn created_location(response: &Response) -> Option<&str> {
     response.headers().get(LOCATION)?.to_str().ok()
 }

@@ -10,7 +10,8 @@ use ring::digest::{SHA256, digest};
 
 /// The files served under `/assets`. Empty by default. Cheap to clone.
 ///
-/// The binary embeds them and passes them in, so that changing a page does not recompile this crate.
+/// The server binary embeds the files and passes them to [`Assets::new`], so that changing a page does not
+/// recompile this crate.
 #[derive(Clone, Default)]
 pub struct Assets(Arc<[Asset]>);
 

@@ -1,5 +1,5 @@
-//! Reads the metrics of attempts (reservation and purchase requests) as plain numbers. It uses the existing
-//! metrics, so it adds no work to a request.
+//! Reads the counts and latencies of attempts (reservation and purchase requests) as plain numbers. The
+//! numbers come from the gateway's Prometheus metrics, so this module adds no work to a request.
 
 use std::sync::LazyLock;
 
@@ -9,15 +9,16 @@ use crate::backend_api::AttemptCounts;
 use crate::metrics::Metrics;
 use crate::routes::ATTEMPT_PATHS;
 
-/// A handle to a gateway's counters. It does not keep the backend alive.
+/// A handle to a gateway's counters. It holds only the metrics, so it does not keep the node behind the
+/// gateway alive.
 #[derive(Clone, Debug)]
 pub struct AttemptCounters(pub(crate) Metrics);
 
 impl AttemptCounters {
     pub fn read(&self) -> AttemptCounts {
         let metrics = &self.0;
-        // Counts of requests that were refused before their route was known. During a sale, most such
-        // requests are attempts.
+        // These requests were refused before their route was known. Count them as attempts, because during a
+        // sale most of them are.
         let before_routing = [
             ("shed_before_routing", metrics.requests_shed.get()),
             ("limited_before_routing", metrics.refusal_count("ip") + metrics.refusal_count("global")),

@@ -7,7 +7,7 @@ use crate::backend_api::{
     WaitingListBackend,
 };
 
-/// Access to each backend trait implementation.
+/// Gives handlers the implementation of each backend trait.
 pub(crate) trait BackendServices: Send + Sync + 'static {
     type Inventory: Inventory;
     type Lists: ListReader;
@@ -24,18 +24,17 @@ pub(crate) trait BackendServices: Send + Sync + 'static {
     fn statistics(&self) -> &dyn StatsSource;
 }
 
-/// The backend implementations that a gateway calls.
+/// The services that the HTTP gateway calls to handle requests.
 pub struct Backend<I, L, C, P> {
-    /// Commands and queries.
+    /// Runs commands and queries on the shards.
     pub inventory: Arc<I>,
-    /// Reservation and order lists.
+    /// Lists reservations and orders.
     pub lists: Arc<L>,
     pub cluster_admin: Arc<C>,
-    /// The payment provider.
     pub payments: Arc<P>,
-    /// Delivery of events to webhooks, PostgreSQL and Kafka.
+    /// Administers the delivery of events to webhooks, PostgreSQL and Kafka.
     pub sinks: Arc<dyn SinkAdmin>,
-    /// Queues, waitlists and draws (lotteries).
+    /// Serves waiting queues, waitlists and lottery draws.
     pub waiting_lists: Arc<dyn WaitingListBackend>,
     pub imports: Arc<dyn ImportPlanner>,
     pub statistics: Arc<dyn StatsSource>,

@@ -1,4 +1,4 @@
-//! Gateway configuration.
+//! Configuration of the HTTP gateway.
 
 use std::time::Duration;
 
@@ -12,14 +12,14 @@ use crate::server::ConnectionConfig;
 
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Cluster name, used to recognize event cursors issued by another cluster.
+    /// Cluster name. The event feed uses it to recognize pagination cursors that another cluster issued.
     pub cluster_name: String,
     pub buyer_auth: BuyerAuth,
     /// API tokens and their roles.
     pub tokens: ApiTokens,
     /// Maximum time from receiving a request's headers to its response.
     pub request_timeout: Duration,
-    /// Maximum number of concurrent requests. Further requests are shed.
+    /// Maximum number of concurrent requests. Further requests get a 503.
     pub in_flight_max: usize,
     /// Maximum number of open event streams. Further streams are refused.
     pub streams_max: usize,
@@ -28,13 +28,12 @@ pub struct Config {
     pub limits: LimiterConfig,
     /// Conditions under which a reservation request requires a solved anti-bot challenge.
     pub challenges: ChallengeConfig,
-    /// Listener that serves the operator routes and metrics.
     pub operator_listener: OperatorListener,
     /// Origins allowed to call the public listener from a browser.
     pub cors: Cors,
     /// Scripts, stylesheets and images of the web pages.
     pub assets: Assets,
-    /// The hosted sale page, or `None` if it is off.
+    /// Settings of the built-in web page on which buyers can purchase, or `None` if the page is off.
     pub sale_page: Option<SalePageConfig>,
     pub connection_config: ConnectionConfig,
 }
@@ -60,11 +59,12 @@ impl Default for Config {
     }
 }
 
-/// Listener that serves the operator routes and metrics.
+/// Selects the listener that serves the administration routes and the metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OperatorListener {
     /// The listener that also serves buyers.
     PublicListener,
-    /// Only a separate listener, which runs [`Gateway::admin_app`](crate::Gateway::admin_app).
+    /// A separate listener that runs [`Gateway::admin_app`](crate::Gateway::admin_app). The public listener
+    /// then does not serve these routes.
     AdminListener,
 }

@@ -50,18 +50,18 @@ pub(crate) struct HandlerState<P> {
     pub(crate) registry: Arc<Mutex<Registry>>,
     pub(crate) drain_flag: DrainFlag,
     pub(crate) streams: StreamHub,
-    /// The public state of each group's queue or draw (lottery).
+    /// The public state of each product group's queue or lottery draw.
     pub(crate) group_status_cache: GroupStatusCache,
-    /// The hosted sale page.
+    /// The state of the sale page that this server hosts for buyers.
     pub(crate) sale_page: SalePageState,
-    /// Each shard's key for signing stream URLs.
+    /// Each shard's key for signing the access tickets in the URLs of server-sent event streams.
     pub(crate) stream_url_keys: StreamTicketKeys,
     pub(crate) request_timeout: Duration,
     pub(crate) body_bytes_max: usize,
     /// Limits concurrent payment provider webhooks, whose bodies are large and are read before the sender is
     /// authenticated.
     pub(crate) webhook_permits: Semaphore,
-    /// Allows one import preview at a time, because each can take much memory and a whole CPU.
+    /// Allows one preview of a catalog import at a time, because each can take much memory and a whole CPU.
     pub(crate) import_permit: Arc<Semaphore>,
 }
 
@@ -111,7 +111,7 @@ impl<P: BackendServices> HandlerContext<P> {
         product.shard(self.backend.inventory().shard_count())
     }
 
-    /// Returns `shard` if it exists, and `not_found` otherwise. Use it for a shard number taken from an id.
+    /// Returns `shard` if it exists, and a 404 problem otherwise. Use it for a shard number taken from an id.
     pub(crate) fn check_shard_exists(&self, shard: ShardId) -> Result<ShardId, Problem> {
         if shard.0 < self.backend.inventory().shard_count() { Ok(shard) } else { Err(Problem::not_found()) }
     }
@@ -130,8 +130,8 @@ impl<P: BackendServices> HandlerContext<P> {
         self.await_command_output(shard, deadline, self.backend.inventory().submit(submission))
     }
 
-    /// Like [`HandlerContext::submit`], but has no effect if the leader refused a request with the same idempotency
-    /// key after `arrived_at`.
+    /// Like [`HandlerContext::submit`], for a command that had to wait for other work. The command has no
+    /// effect if the leader refused a request with the same idempotency key after `arrived_at`.
     pub(crate) fn submit_delayed(
         &self,
         shard: ShardId,
@@ -164,7 +164,8 @@ impl<P: BackendServices> HandlerContext<P> {
         results.into_iter().map(move |result| self.to_output(shard, result))
     }
 
-    /// Like [`HandlerContext::submit`], for a command that changes an order, which may be archived.
+    /// Like [`HandlerContext::submit`], for a command that changes an order. It also works for archived
+    /// orders.
     pub(crate) fn submit_for_order(
         &self,
         shard: ShardId,
@@ -192,7 +193,7 @@ impl<P: BackendServices> HandlerContext<P> {
         }
     }
 
-    /// Returns the time at which a request arrived. Its deadline is that time plus `request_timeout`.
+    /// Returns the time at which a request arrived, which is `request_timeout` before its deadline.
     pub(crate) fn arrival_time(&self, deadline: Instant) -> Instant {
         deadline.checked_sub(self.request_timeout).unwrap_or(deadline)
     }
@@ -240,9 +241,9 @@ impl<P: BackendServices> HandlerContext<P> {
         }
     }
 
-    /// Waits until this node has applied every acknowledged change on the shards of the group of `product`, or on
-    /// all shards if `product` is `None`. Requires the viewer role, because it costs a quorum round trip per
-    /// shard.
+    /// Waits until this node has applied every acknowledged change to the product group that contains
+    /// `product`. If `product` is `None`, waits for the changes on all shards. Requires the viewer role,
+    /// because it costs a quorum round trip per shard.
     pub(crate) async fn catch_up(
         &self,
         headers: &HeaderMap,
@@ -255,8 +256,9 @@ impl<P: BackendServices> HandlerContext<P> {
             return self.catch_up_shards((0..shard_count).map(ShardId).collect(), deadline).await;
         };
         self.catch_up_shards(vec![self.shard_of(&product)], deadline).await?;
-        // The group's products are now known. A product's stock can be split over several shards (lanes). All
-        // products of a group use the same consecutive shards, so the largest lane count covers them all.
+        // The cache now has the group's products. A product's stock can be split into lanes, one per shard.
+        // All products of a group count their lanes from the same first shard, so the largest lane count
+        // covers every shard of the group.
         let group = ProductFilter { sku: None, group: product.group().parse().ok() };
         let products = self.backend.inventory().cached_products(&group, None, PRODUCTS_PER_SHARD);
         let lanes = products.into_iter().map(|view| view.terms.lane_count).max().unwrap_or(1);

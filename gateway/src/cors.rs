@@ -1,5 +1,5 @@
-//! Cross-origin resource sharing (CORS). It protects browser users from pages that do not belong to the shop.
-//! It is not access control: every request is still authenticated.
+//! Cross-origin resource sharing (CORS). It protects browser users from pages that do not belong to the
+//! merchant. It is not access control: every request is still authenticated.
 //!
 //! This module does not use tower-http's `CorsLayer`, which answers every `OPTIONS` request with 200, even
 //! from a disallowed origin.
@@ -11,9 +11,9 @@ use axum::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri, heade
 use axum::response::Response;
 
 const ALLOWED_METHODS: HeaderValue = HeaderValue::from_static("GET, POST, PUT, PATCH, DELETE");
-/// Request headers allowed in addition to the CORS-safelisted headers. Never add `flashsale-session`: a
-/// session cookie counts only together with that header, so allowing it would let other origins use an
-/// operator's session.
+/// Request headers allowed in addition to the CORS-safelisted headers. Never add `flashsale-session`. The
+/// gateway accepts a session cookie only together with that header, so allowing the header would let other
+/// origins use an operator's session.
 const ALLOWED_HEADERS: HeaderValue = HeaderValue::from_static(
     "authorization, buyer-id, challenge-solution, content-type, idempotency-key, if-match, if-none-match, \
      last-event-id, traceparent, tracestate, x-request-id",

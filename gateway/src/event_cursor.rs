@@ -13,13 +13,14 @@ pub(crate) type HistoryId = [u8; 8];
 /// A position in the events of every shard. Encodes to one to five bytes per shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct EventCursor {
-    /// The history that `sequences` refers to. In another history, the same numbers may denote other events.
+    /// The event history that `sequences` belongs to. In another history, the same numbers may denote other
+    /// events.
     pub(crate) history: HistoryId,
     /// Sequence number of the last event returned from each shard, indexed by shard.
     pub(crate) sequences: Vec<u64>,
 }
 
-/// The parsed `after` parameter.
+/// Where to start reading the event feed, parsed from the request's `after` query parameter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum StartPosition {
     /// After the newest event.

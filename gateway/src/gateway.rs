@@ -33,8 +33,8 @@ pub struct Gateway<I, L, C, P> {
 }
 
 impl<I: Inventory, L: ListReader, C: ClusterAdmin, P: PaymentProvider> Gateway<I, L, C, P> {
-    /// Creates a gateway and registers its metrics. `/metrics` reads the registry on each request, so other
-    /// components can register theirs before or after this call.
+    /// Creates a gateway and registers its metrics in `registry`. `/metrics` reads the registry on each
+    /// request, so other components can register their metrics before or after this call.
     pub fn new(
         config: Config,
         backend: Backend<I, L, C, P>,
@@ -81,14 +81,15 @@ impl<I: Inventory, L: ListReader, C: ClusterAdmin, P: PaymentProvider> Gateway<I
         }
     }
 
-    /// Returns the service for the admin listener. It has its own in-flight limit, so load on the public
-    /// listener does not affect it. It has no rate limits and allows no cross-origin requests.
+    /// Returns the service for the admin listener. The service has its own limit on in-flight requests, so
+    /// load on the public listener does not affect it. It has no rate limits and allows no cross-origin
+    /// requests.
     pub fn admin_app(&self) -> App {
         self.build_app(RouteSet::Admin, "admin", Cors::default())
     }
 
-    /// Returns the flag that makes `/readyz` fail. [`serve`](crate::serve) sets it on the shutdown signal.
-    /// Set it directly to fail `/readyz` earlier.
+    /// Returns the flag that makes `/readyz` fail. [`serve`](crate::serve) sets the flag on the shutdown
+    /// signal. A caller can set it earlier.
     pub fn drain_flag(&self) -> DrainFlag {
         self.context.drain_flag.clone()
     }

@@ -1,5 +1,6 @@
-//! A short-lived cache of each product group's public access state: its mode, and the status of its queue or
-//! draw (lottery). However many clients poll a group, its shard serves only a few local reads per second.
+//! A short-lived cache of each product group's public status: whether it is sold openly, by queue or by
+//! lottery draw, and the state of that queue or draw. However many clients poll a group, this node reads its
+//! shard only a few times per second.
 
 use std::collections::HashMap;
 use std::num::NonZeroU32;
@@ -25,21 +26,21 @@ const FRESH_AGE_MAX: Duration = Duration::from_millis(250);
 /// Maximum age of a cached result that is served while another request refreshes it. Serving stale results
 /// keeps requests from piling up behind a busy shard.
 const STALE_AGE_MAX: Duration = Duration::from_secs(1);
-/// How long after the start of a refresh other requests stop waiting for it and fail. They wait only if no
-/// cached result is younger than [`STALE_AGE_MAX`].
+/// How long other requests wait for a refresh before they fail, measured from the start of the refresh. They
+/// wait only if no cached result is younger than [`STALE_AGE_MAX`].
 const READ_WAIT_MAX: Duration = Duration::from_millis(500);
 const CACHED_GROUPS_MAX: usize = 16_384;
-/// The rate at which this node asks leaders on behalf of anonymous clients.
+/// The maximum rate at which this node queries shard leaders on behalf of anonymous clients.
 const LEADER_READS_PER_SECOND: NonZeroU32 = NonZeroU32::new(20).expect("20 is not zero");
 
-/// A group's public response bodies.
+/// A product group's status, with the JSON response bodies already serialized.
 pub(crate) struct PublicGroupStatus {
     pub(crate) mode: SaleModeKind,
     pub(crate) queue_status: Bytes,
     pub(crate) draw: Option<(DrawView, Bytes)>,
 }
 
-/// The result of result a group's state. Errors are cached too; otherwise each waiting request would repeat
+/// The result of reading a group's status. Errors are cached too; otherwise each waiting request would repeat
 /// a read that fails.
 type ReadResult = Result<Arc<PublicGroupStatus>, Problem>;
 
@@ -54,9 +55,9 @@ pub(crate) struct GroupStatusCache {
 struct CachedGroup {
     /// The time and result of the latest read.
     last_read: Mutex<Option<(tokio::time::Instant, ReadResult)>>,
-    /// Held by the one request that reads the group.
+    /// Held by the one request that is refreshing `last_read`.
     refresh_lock: tokio::sync::Mutex<()>,
-    /// The time until which other requests wait for `reader`.
+    /// The time until which other requests wait for `refresh_lock`.
     wait_until: Mutex<Option<tokio::time::Instant>>,
 }
 
@@ -74,7 +75,7 @@ impl GroupStatusCache {
 
     fn insert(&self, group: &GroupId) -> Arc<CachedGroup> {
         let mut groups = self.groups.write().unwrap_or_else(PoisonError::into_inner);
-        // Entries expire so soon that choosing which ones to keep would gain nothing.
+        // Clear the whole cache: entries expire so soon that choosing which ones to keep would gain nothing.
         if groups.len() >= CACHED_GROUPS_MAX {
             groups.clear();
         }
@@ -87,8 +88,7 @@ impl CachedGroup {
         self.last_read.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes the caller the group's reader. If another request is the reader, returns the time until which to
-    /// wait for it.
+    /// Takes `refresh_lock`. If another request holds the lock, returns the time at which to stop waiting.
     fn try_start_read(&self) -> Result<tokio::sync::MutexGuard<'_, ()>, tokio::time::Instant> {
         let now = tokio::time::Instant::now();
         let mut wait_until = self.wait_until.lock().unwrap_or_else(PoisonError::into_inner);
@@ -140,9 +140,9 @@ impl<P: BackendServices> HandlerContext<P> {
         result
     }
 
-    /// Reads a group's state from the leader. Use it if this node does not know a group, a draw or a draw's
-    /// result, which may be too new to have reached this node. Anonymous clients can trigger the call, so
-    /// above a fixed rate it returns `not_found`.
+    /// Reads a group's status from the shard's leader. Use it if this node lacks a group, a draw or a draw's
+    /// result, because the data may not have been replicated here yet. Anonymous clients can trigger this
+    /// call, so it returns `not_found` above [`LEADER_READS_PER_SECOND`].
     pub(crate) async fn group_status_from_leader(&self, group: &GroupId, deadline: Instant) -> ReadResult {
         self.group_status_cache.leader_read_limiter.check().map_err(|_| Problem::not_found())?;
         PublicGroupStatus::render(self.waiting_lists_from_leader(group, deadline).await?)

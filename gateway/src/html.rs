@@ -121,7 +121,8 @@ impl IntoResponse for HtmlPage {
             // Not `no-referrer`: payment and CAPTCHA services check the page's origin.
             (header::REFERRER_POLICY, HeaderValue::from_static("strict-origin")),
             (header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")),
-            // A page names the versions of its assets, which change when the node is upgraded.
+            // Browsers must revalidate the page, because its versioned asset URLs change when the node is
+            // upgraded.
             (header::CACHE_CONTROL, HeaderValue::from_static("no-cache")),
         ];
         (headers, self.html).into_response()

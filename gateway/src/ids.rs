@@ -1,5 +1,5 @@
-//! Id generation. It happens in the gateway because the state machine must be deterministic. Ids are
-//! unpredictable: rand's thread-local generator is cryptographically secure.
+//! Generates random ids. The HTTP gateway does this, because a shard's replicated state machine must be
+//! deterministic. The ids are unpredictable: `rand`'s thread-local generator is cryptographically secure.
 
 use engine::waiting_lists::DrawTicket;
 use engine::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId, ShardId};
@@ -29,6 +29,7 @@ pub(crate) fn new_adjustment_id(shard: ShardId) -> AdjustmentId {
     AdjustmentId::new(shard, time::now().0, random())
 }
 
+/// Generates the public identifier of a buyer's entry in a lottery draw.
 pub(crate) fn new_draw_ticket() -> DrawTicket {
     random()
 }

@@ -1,5 +1,5 @@
-//! Presents a product whose stock is split into lanes as one product. A lane is one shard's share of the stock.
-//! Lane 0 is on the product's ordinary shard and receives every edit.
+//! A product's stock can be split into lanes, each on its own shard. This module presents the lanes as one
+//! product. Lane 0 is on the shard that the product id hashes to, and receives every edit first.
 
 use std::time::{Duration, Instant};
 
@@ -20,15 +20,17 @@ use crate::context::{CommandOutput, HandlerContext, with_deadline};
 use crate::problem::{ErrorCode, Problem};
 use crate::responses;
 
-/// How long after its arrival a stock reduction is retried, if buyers take the units that were gathered for
-/// it. Each retry gets a new arrival time, which bypasses the leader's check that the idempotency key has not
-/// been refused since the request arrived. A retry could thus succeed after the client's own retry was
-/// refused. Clients are assumed not to retry within this window.
+/// How long after its arrival a stock reduction may be retried. A retry is needed if buyers take the units
+/// that were moved to lane 0 for removal.
+///
+/// The leader rejects a request if it refused the same idempotency key after the request arrived. Our retries
+/// bypass that check with a new arrival time, so one could succeed after the client's own retry was refused.
+/// Clients are assumed not to retry within this window.
 const REDUCTION_RETRY_WINDOW: Duration = Duration::from_millis(100);
 /// Pause before a stock reduction is retried. The leader rejects a request unless its arrival time is clearly
 /// after the last refusal of the same idempotency key, and it measures these times in milliseconds.
 const REDUCTION_RETRY_PAUSE: Duration = Duration::from_millis(25);
-/// The number of a group's products whose lanes are updated concurrently.
+/// Maximum number of products whose lanes are updated concurrently after a change to a product group.
 const CONCURRENT_SYNCS_MAX: usize = 16;
 
 impl<P: BackendServices> HandlerContext<P> {
@@ -55,8 +57,8 @@ impl<P: BackendServices> HandlerContext<P> {
         )))
     }
 
-    /// Reads one lane from its leader. Lane 0 has the product's current sale terms. Returns `None` if the
-    /// lane does not exist.
+    /// Reads one lane from its shard's leader. Only lane 0 is sure to have the product's latest edit. Returns
+    /// `None` if the lane does not exist.
     pub(crate) async fn read_lane(
         &self,
         id: &ProductId,
@@ -70,7 +72,8 @@ impl<P: BackendServices> HandlerContext<P> {
         }
     }
 
-    /// Reads a whole product. It reflects every change that was acknowledged before the call.
+    /// Reads and merges all lanes of a product. The result reflects every change that was acknowledged before
+    /// the call.
     pub(crate) async fn read_product(
         &self,
         id: &ProductId,
@@ -92,7 +95,7 @@ impl<P: BackendServices> HandlerContext<P> {
     }
 
     /// Records the other lanes' current stock counts in lane 0, so that lane 0's next results and events show
-    /// the whole product. Returns the views of the other lanes.
+    /// the whole product's stock. Returns the views of the other lanes.
     async fn report_lane_usage(
         &self,
         id: &ProductId,
@@ -133,14 +136,14 @@ impl<P: BackendServices> HandlerContext<P> {
         result.and_then(Result::ok).ok_or_else(lanes_behind_problem)
     }
 
-    /// Waits until all lanes of a group's products have the group's last change.
+    /// Waits until the last change to a product group has reached every lane of the group's products.
     pub(crate) async fn sync_group_lanes(
         &self,
         headers: &HeaderMap,
         group: &GroupId,
         deadline: Instant,
     ) -> Result<(), Problem> {
-        // The cache may not have the group's newest products yet.
+        // This node's product cache may not have the group's newest products yet.
         self.catch_up(headers, Some(ProductId::from(group)), deadline)
             .await
             .map_err(|_| lanes_behind_problem())?;
@@ -155,7 +158,7 @@ impl<P: BackendServices> HandlerContext<P> {
         Ok(())
     }
 
-    /// Submits a command that applies `change` to a product's stock. Units to remove are first moved to lane 0.
+    /// Submits `command`, which applies `change` to the stock. Units to remove are first moved to lane 0.
     pub(crate) async fn submit_stock_adjustment(
         &self,
         id: &ProductId,
@@ -201,9 +204,9 @@ impl<P: BackendServices> HandlerContext<P> {
                 .await
             {
                 Err(problem) if has_enough_units && problem.code() == ErrorCode::StockCommitted => {}
-                // A node whose process was just suspended backdates requests to the start of the suspension.
-                // The leader then sees this retry as older than the refusal of the previous try, and rejects
-                // it.
+                // If this node's process was just suspended, the node backdates requests to the start of the
+                // suspension. The leader then sees this retry as older than the previous try's refusal, and
+                // rejects the retry.
                 Err(problem) if claimed_arrival > arrived_at && problem.code() == ErrorCode::Unavailable => {}
                 result => return result,
             }

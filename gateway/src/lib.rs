@@ -1,8 +1,8 @@
 //! The HTTP API of flashsale: routing, authentication, error responses and metrics, built on axum.
 //!
-//! A [`Gateway`] connects the routes to the backend traits in [`backend_api`]. Its [`App`] handles requests, and
-//! [`serve`] runs an app on a listener. The gateway does not allocate stock; the replicated state machine
-//! (the `engine` crate) does, behind [`backend_api::Inventory`].
+//! A [`Gateway`] connects the routes to the backend traits in [`backend_api`]. Its [`App`] handles requests,
+//! and [`serve`] runs an app on a listener. The gateway does not allocate stock. It calls
+//! [`backend_api::Inventory`], and the replicated state machine (the `engine` crate) does the allocation.
 
 mod api_enum;
 mod api_request;

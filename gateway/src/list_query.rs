@@ -74,7 +74,7 @@ impl<'a> QueryParams<'a> {
         self.parse_param("group", GroupId::EXPECTED)
     }
 
-    /// Returns the reference to filter by.
+    /// Returns the merchant's own id for a reservation (such as a cart id) to filter by.
     pub(crate) fn reference(&self) -> Result<Option<ShopReference>, Problem> {
         self.parse_param("reference", ShopReference::EXPECTED)
     }

@@ -53,7 +53,7 @@ struct ReasonLabels {
     reason: &'static str,
 }
 
-/// The stage (`with`) in which a slow client timed out: sending a request or reading a response.
+/// `with` is the stage in which a slow client timed out: sending a request or reading a response.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct SlowClientLabels {
     with: &'static str,
@@ -152,7 +152,7 @@ impl Metrics {
         metrics
     }
 
-    /// Counts a successful reservation request or its replay.
+    /// Counts a successful reservation request. `replayed` means that it repeated an earlier idempotency key.
     pub(crate) fn record_attempt_granted(&self, replayed: bool) {
         let counter = if replayed { &self.attempts.replayed } else { &self.attempts.granted };
         counter.inc();
@@ -264,8 +264,8 @@ impl RouteMetrics {
     }
 }
 
-/// One counter per outcome of a reservation request. Most requests in a sale are refused, so for speed the
-/// refusal counters are indexed by error code instead of looked up by label.
+/// One counter per outcome of a reservation or purchase request. Most requests in a sale are refused, so for
+/// speed the refusal counters are indexed by error code instead of looked up by label.
 #[derive(Clone, Debug)]
 struct AttemptOutcomeCounters {
     granted: Counter,
@@ -274,7 +274,7 @@ struct AttemptOutcomeCounters {
 }
 
 impl AttemptOutcomeCounters {
-    /// Creates all series of `family` up front, because `rate()` needs an initial sample.
+    /// Creates all series of `family` up front, because Prometheus's `rate()` needs an initial sample.
     fn new(family: &Family<OutcomeLabels, Counter>) -> AttemptOutcomeCounters {
         let counter = |outcome| family.get_or_create_owned(&OutcomeLabels { outcome });
         let refused = |code: ErrorCode| {

@@ -1,4 +1,5 @@
-//! `If-Match` and `If-None-Match` on requests that change a product.
+//! Parses and checks the `If-Match` and `If-None-Match` headers of requests that change a product. A
+//! product's ETag is its revision number.
 
 use axum::http::{HeaderMap, HeaderValue, header};
 
@@ -12,11 +13,8 @@ const IF_NONE_MATCH_EXPECTED: &str = "*";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Precondition {
     None,
-    /// The product must not exist.
     MustNotExist,
-    /// The product must exist.
     MustExist,
-    /// The product must have one of the listed revisions.
     RevisionIn(Vec<u64>),
     /// Never satisfied: both headers were sent, or no ETag can match a revision.
     Unsatisfiable,
@@ -65,7 +63,7 @@ fn parse_if_match(value: &HeaderValue) -> Result<Precondition, Problem> {
         return Ok(Precondition::MustExist);
     }
     let mut revisions = Vec::new();
-    // An ETag may contain a comma (RFC 9110, section 8.8.3).
+    // Split only at commas outside quotes, because an ETag may contain a comma (RFC 9110, section 8.8.3).
     let mut is_quoted = false;
     let is_separator = |c: char| {
         is_quoted ^= c == '"';

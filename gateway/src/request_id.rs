@@ -29,7 +29,8 @@ impl RequestId {
         CURRENT_REQUEST_ID.try_with(Clone::clone).ok()
     }
 
-    /// Returns the client's id if there is exactly one and it is safe to log. Otherwise generates one.
+    /// Returns the client's `X-Request-Id` if there is exactly one and it is safe to log. Otherwise generates
+    /// an id.
     pub fn from_headers(headers: &HeaderMap) -> RequestId {
         let mut values = headers.get_all(X_REQUEST_ID).iter();
         match (values.next(), values.next()) {

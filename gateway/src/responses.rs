@@ -46,7 +46,7 @@ pub(crate) fn no_content() -> Response {
     (StatusCode::NO_CONTENT, [(header::CACHE_CONTROL, HeaderValue::from_static("no-store"))]).into_response()
 }
 
-/// Sets `Idempotent-Replayed: true` if the response is a replay of a stored result.
+/// Sets `Idempotent-Replayed: true` if the response repeats the result stored for an idempotency key.
 pub(crate) fn with_replayed_header(mut response: Response, replayed: bool) -> Response {
     if replayed {
         response.headers_mut().insert(IDEMPOTENT_REPLAYED, HeaderValue::from_static("true"));

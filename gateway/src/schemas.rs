@@ -1,4 +1,4 @@
-//! OpenAPI schemas of scalar fields, mirroring the validation of the engine's types.
+//! OpenAPI schemas of individual API fields. Their limits match the validation in the `engine` crate's types.
 
 use engine::limits;
 use utoipa::openapi::schema::{
@@ -15,7 +15,6 @@ use crate::view::EventType;
 const SINGLE_LINE_PATTERN: &str = r"^[^\x00-\x1f\x7f-\x9f]*$";
 /// Like [`SINGLE_LINE_PATTERN`], but allows line breaks and tabs.
 const MULTILINE_PATTERN: &str = r"^[^\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]*$";
-/// Visible ASCII characters.
 const VISIBLE_ASCII_PATTERN: &str = r"^[!-~]*$";
 
 fn string() -> ObjectBuilder {
@@ -31,7 +30,7 @@ fn or_null(object: Object) -> Object {
     ObjectBuilder::from(object).schema_type(types).build()
 }
 
-/// The id of a reservation, an order, a refund, a return or an adjustment.
+/// The id of a reservation, an order, a refund, a return or a stock adjustment.
 pub(crate) fn id() -> Object {
     string().format(Some(SchemaFormat::Custom("uuid".to_owned()))).build()
 }
@@ -81,7 +80,7 @@ pub(crate) fn buyer_id_in_path() -> Object {
     bounded_string(r"^(?!\.{1,2}$)[!-~]*$", 255).examples(["alice"]).build()
 }
 
-/// The name of a webhook or sink.
+/// The name of an event destination: a webhook, a PostgreSQL database or a Kafka cluster.
 pub(crate) fn sink_name() -> Object {
     bounded_string("^[a-z0-9_-]*$", 48).examples(["reports"]).build()
 }
@@ -98,12 +97,12 @@ pub(crate) fn group() -> Object {
     bounded_string("^[A-Za-z0-9_-]*$", 64).examples(["sneaker"]).build()
 }
 
-/// An id from the shop's own systems: a SKU or a reservation's `reference`.
+/// An id from the merchant's own systems: a SKU or a reservation's `reference`.
 pub(crate) fn external_id() -> Object {
     bounded_string(SINGLE_LINE_PATTERN, 255).build()
 }
 
-/// A field that `null` or an empty string clears.
+/// A text field that a client clears by sending `null` or an empty string.
 fn clearable_string(pattern: &str, length_max: usize) -> Object {
     or_null(string().pattern(Some(pattern)).max_length(Some(length_max)).build())
 }
@@ -147,7 +146,7 @@ pub(crate) fn single_line_text() -> Object {
     bounded_string(SINGLE_LINE_PATTERN, 200).build()
 }
 
-/// The shop's own id for a reservation.
+/// The merchant's own id for a reservation.
 pub(crate) fn reference_or_null() -> Object {
     or_null(bounded_string(SINGLE_LINE_PATTERN, 255).examples(["cart-77"]).build())
 }
@@ -180,7 +179,7 @@ pub(crate) fn provider_id_or_null() -> Object {
     or_null(bounded_string(VISIBLE_ASCII_PATTERN, 255).build())
 }
 
-/// The fields of the provider's `next_action` that clients need. The provider can add others.
+/// The payment provider's `next_action` object. Lists only the fields that clients need, and allows others.
 pub(crate) fn next_action_or_null() -> Object {
     let description = "The action that the buyer must take to continue, in the payment provider's format. Callers \
          that are not acting for the buyer see only its `type`.";
@@ -255,7 +254,7 @@ pub(crate) fn event_types() -> Object {
     string().pattern(Some(format!("^({names})(,({names}))*$"))).examples(["order,dispute"]).build()
 }
 
-/// The signed `ticket` query parameter of a `stream_url`.
+/// The signed `ticket` query parameter that authorizes a client to open an event stream.
 pub(crate) fn stream_ticket() -> Object {
     string().build()
 }

@@ -18,23 +18,22 @@ use crate::time;
 
 /// Maximum lifetime of a ticket in a URL. It is short because URLs end up in logs.
 const URL_TICKET_TTL: DurationMillis = DurationMillis::from_secs(60);
-/// A URL ticket's expiry advances in steps of this size from the resource's creation time, so that an
-/// idempotent replay within the same step returns the same URL.
+/// A URL ticket's issue time is rounded down to a multiple of this step, counted from the creation of the
+/// product or reservation. A request that is retried within the same step therefore gets the same URL.
 const EXPIRY_STEP: DurationMillis = DurationMillis::from_secs(10);
-/// Lifetime of a ticket for reconnecting. It can be long because the ticket never appears in a URL and is
-/// only sent on an authorized stream.
+/// Lifetime of a ticket for reconnecting. It can be long because the ticket never appears in a URL: the
+/// server sends it only inside a stream that is already authorized.
 const RESUME_TICKET_TTL: DurationMillis = DurationMillis::from_secs(24 * 3_600);
 /// Length of a ticket's signature: HMAC-SHA256 truncated to 128 bits.
 const SIGNATURE_BYTES: usize = 16;
-/// Length of a ticket before its signature: one byte for the audience and eight for the expiry.
+/// Length of a ticket's signed part: one byte for the [`ResponseAudience`] and eight for the expiry.
 const PAYLOAD_BYTES: usize = 9;
 /// Length of a reservation's stream URL.
 const RESERVATION_URL_BYTES: usize = 102;
 
 type TicketBytes = [u8; PAYLOAD_BYTES + SIGNATURE_BYTES];
 
-/// The kind of caller that receives a reservation. Only the buyer sees the data needed to continue its
-/// payment.
+/// The kind of caller that a reservation is shown to. Only the buyer sees the data needed to continue paying.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ResponseAudience {
     /// The buyer, or a shop acting for the buyer.
@@ -44,7 +43,7 @@ pub(crate) enum ResponseAudience {
 }
 
 impl ResponseAudience {
-    /// Returns the audience of a caller that acts for `buyer`, if any.
+    /// Returns `Buyer` if the caller acts for a buyer, and `Observer` otherwise.
     pub(crate) fn for_buyer(buyer: Option<&BuyerId>) -> ResponseAudience {
         if buyer.is_some() { ResponseAudience::Buyer } else { ResponseAudience::Observer }
     }
@@ -76,8 +75,9 @@ impl StreamTicketKeys {
         }
     }
 
-    /// Returns an id for this cluster's event history, or `None` until the key of shard 0 is known. The id
-    /// differs for a re-created cluster (new key) and for one restored from a backup (new name).
+    /// Returns an id that distinguishes this cluster's events from those of any other cluster, or `None`
+    /// until the key of shard 0 is known. A re-created cluster has a new key and a restored cluster has a new
+    /// name, so both get a new id.
     pub(crate) fn history_id(&self, cluster_name: &str) -> Option<HistoryId> {
         let mac = self.mac(ShardId(0), &[b"history ", cluster_name.as_bytes()])?;
         mac.as_ref().first_chunk().copied()
@@ -222,7 +222,8 @@ mod tests {
         }
     }
 
-    /// Nodes verify each other's tickets during a rolling upgrade.
+    /// The format must not change, because old and new nodes verify each other's tickets in a rolling
+    /// upgrade.
     #[test]
     fn ticket_format_is_stable() {
         let (phone, id) = ("phone".parse().expect("an id"), ReservationId([0; 16]));

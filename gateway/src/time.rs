@@ -1,4 +1,4 @@
-//! Wall-clock time and its API format, RFC 3339 in UTC. A [`UnixMillis`] is milliseconds since the Unix epoch.
+//! Reads the wall clock, and converts times to and from the API's format, RFC 3339 in UTC.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -18,7 +18,8 @@ pub(crate) fn parse(text: &str) -> Option<UnixMillis> {
     if let Ok(time) = text.parse::<jiff::Timestamp>() {
         return u64::try_from(time.as_millisecond()).ok().map(UnixMillis);
     }
-    // jiff's range ends on 9999-12-30, and clients use the last day of 9999 to mean "never".
+    // Fall back to `humantime`, because jiff's range ends on 9999-12-30 and clients use 9999-12-31 to mean
+    // "never".
     let time = humantime::parse_rfc3339(text).ok()?;
     let millis = time.duration_since(UNIX_EPOCH).ok()?.as_millis();
     u64::try_from(millis).ok().map(UnixMillis)

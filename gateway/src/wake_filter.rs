@@ -58,8 +58,8 @@ pub(crate) fn wrap_connection<F: Future>(future: F) -> impl Future<Output = F::O
     })
 }
 
-/// Runs a closure that reads a body frame, and returns the waker that it suppressed, if any. The caller must
-/// wake it if the body has more data.
+/// Runs a closure that reads a body frame. If a wakeup was suppressed meanwhile, also returns its waker. The
+/// caller must wake that waker if the body has more data.
 pub(crate) fn read_frame<T>(read_frame: impl FnOnce() -> T) -> (T, Option<Waker>) {
     /// Restores the previous state on drop, including after a panic.
     struct RestoreOnDrop(ReadState);

@@ -1,9 +1,9 @@
 //! Measures a shard leader's CPU time per granted hold (a successful reservation), by stage, without network
 //! or disk.
 //!
-//! Holds arrive in chunks of 1,000, each with a new buyer and an idempotency key, as if forwarded by another
-//! node. The same run also times the engine alone applying the same batches, as a baseline for comparing
-//! machines. Run with `cargo bench -p node --bench hold`.
+//! Requests arrive in chunks of 1,000, as if forwarded by another node. Each has a new buyer and an
+//! idempotency key. As a baseline for comparing machines, the run also times the bare state machine
+//! ([`Shard`]) on the same commands. Run with `cargo bench -p node --bench hold`.
 
 #![allow(clippy::print_stdout)]
 
@@ -41,7 +41,7 @@ const STAGE_NAMES: [&str; 8] = [
 
 struct Bench {
     core: ShardCore<()>,
-    /// A bare engine that applies the same batches.
+    /// A bare state machine that applies the same command batches as `core`.
     baseline: Shard,
     /// The simulated current time.
     clock_reading: ClockReading,

@@ -1,7 +1,7 @@
-//! Measures the overhead of actix around a shard's core.
+//! Measures the overhead of passing requests to an actix actor.
 //!
-//! Compares one actor message per request with a shared inbox and coalesced wakeups, which the shard actor
-//! uses. Run with `cargo bench -p node --bench mailbox`.
+//! Compares two designs: one actor message per request, and a shared inbox with coalesced wakeups. The actor
+//! that owns a shard uses the second. Run with `cargo bench -p node --bench mailbox`.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};

@@ -1,5 +1,5 @@
-//! Collects every node's counters of attempts (reservation and purchase requests), so that any node can
-//! report them for the whole cluster.
+//! Collects every node's counts of reservation and purchase requests (together called attempts), so that any
+//! node can report them for the whole cluster.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -24,11 +24,12 @@ const PEER_TIMEOUT: Duration = Duration::from_millis(250);
 pub struct AttemptCounts {
     pub started_at: UnixMillis,
     pub outcomes: BTreeMap<String, u64>,
-    /// Requests per latency bucket. The bounds are not sent, so changing them requires a new call kind.
+    /// Requests per latency bucket. The bucket bounds are not sent, so changing them requires a new RPC in
+    /// place of [`call::ATTEMPT_COUNTS`].
     pub latency_buckets: Vec<u64>,
 }
 
-/// Reads this node's counters, which the HTTP layer keeps. Clones share the function.
+/// Holds the function that reads this node's counters from the HTTP layer. Clones share that function.
 #[derive(Clone, Default)]
 pub(crate) struct ReservationAttemptCountsReader(Arc<OnceLock<Box<dyn Fn() -> AttemptCounts + Send + Sync>>>);
 
@@ -51,7 +52,7 @@ impl Node {
     }
 
     /// Returns the counters of every node. The value is `None` for a node that is down, is slow, or runs a
-    /// release without this call. Needs no quorum.
+    /// release too old to report them. Needs no quorum.
     pub async fn attempt_counts(&self) -> BTreeMap<NodeId, Option<AttemptCounts>> {
         let mut counts = BTreeMap::from_iter(self.cluster_view.nodes().into_iter().map(|node| (node, None)));
         counts.insert(self.config.node, self.attempt_counters.read());

@@ -1,5 +1,5 @@
-//! Serves the parts of a backup: a shard's snapshot, and the journal (event files) and archive files that
-//! belong to it.
+//! Serves the parts of a shard's backup: its snapshot, its journal (stored events) and its archive files (old
+//! orders).
 
 pub(crate) mod cut;
 pub(crate) mod download;
@@ -21,10 +21,10 @@ use crate::journal::{EVENT_FEED_CONSUMER, JournalReadError};
 use crate::remote_reads::RemoteRead;
 use crate::{Node, ReplicaReport};
 
-/// Interval between checks for the finished snapshot.
+/// Interval between checks of whether a requested snapshot is finished.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Interval between snapshot triggers until a snapshot covers the required index.
+/// Interval at which Raft is asked again for a snapshot, until one includes all acknowledged writes.
 const TRIGGER_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Timeout for reading about a megabyte from another node's busy disk.
@@ -52,7 +52,7 @@ pub enum BackupSnapshotError {
 pub enum BackupReadError {
     #[error("no such shard")]
     UnknownShard,
-    /// The file cannot be served for this snapshot, so the backup must start over with a newer snapshot.
+    /// The file has changed or must be rewritten, so the backup must start over with a newer snapshot.
     #[error(
         "a rewrite has replaced the archive file, or must first remove restored orders or an erased buyer"
     )]
@@ -69,7 +69,7 @@ fn unavailable_error(reason: impl ToString) -> BackupReadError {
 const NOT_CAUGHT_UP_MESSAGE: &str = "this node has not caught up with the snapshot";
 
 impl Node {
-    /// Returns a snapshot of a shard held here that includes every write acknowledged before this call.
+    /// Returns a snapshot of this node's replica that includes every write acknowledged before this call.
     ///
     /// Writes the shard's state to disk unless the current snapshot is already up to date.
     pub async fn take_backup_snapshot(
@@ -109,8 +109,9 @@ impl Node {
         snapshot.ok_or(BackupSnapshotError::Timeout)
     }
 
-    /// Returns an encoded [`JournalPage`] that starts after the sequence number `after` and ends at or before
-    /// `through`, which must be greater. Buyers that were erased up to `through` are redacted.
+    /// Returns an encoded [`JournalPage`] of events with sequence numbers in `after + 1..=through`. That
+    /// range must not be empty. The page omits the personal data of buyers who were erased by an event up to
+    /// `through`.
     pub async fn journal_page(
         &self,
         shard: ShardId,
@@ -120,7 +121,8 @@ impl Node {
         if !self.serves_shard(shard) {
             return self.read_remote_file(shard, RemoteRead::JournalPage { after, through }).await;
         }
-        // A replica that is behind may have the events, but not know of a later erasure.
+        // A lagging replica may have the events but not know that a buyer was erased later, so it must
+        // refuse.
         if self.inspect(shard, Shard::event_sequence).await.is_none_or(|applied| applied < through) {
             return Err(unavailable_error(NOT_CAUGHT_UP_MESSAGE));
         }
@@ -143,7 +145,7 @@ impl Node {
     }
 
     /// Returns the archive file `id` of the snapshot at `log_index`. Fails if the file may contain an erased
-    /// buyer's data: the snapshot has the file's checksum, so the file cannot be redacted.
+    /// buyer's data. That data cannot be removed here, because the snapshot records the file's checksum.
     pub async fn archive_file_for_backup(
         &self,
         shard: ShardId,
@@ -160,8 +162,8 @@ impl Node {
             (state.archive_manifest().file(id.number).cloned(), state.erased_buyers())
         });
         let (file, erasures) = state.await.ok_or_else(|| unavailable_error("this node is shutting down"))?;
-        // An erasure restores the buyer's orders (moves them back into memory), but they stay in the file
-        // until it is rewritten.
+        // Erasing a buyer restores their archived orders to memory. The unredacted copies stay in the file
+        // until it is rewritten, so refuse a file that has restored orders.
         let file = file.filter(|file| file.id == id && file.restored_positions.is_empty());
         let file = file.ok_or(BackupReadError::FileOutdated)?;
         // An interrupted erasure may not have restored the orders yet, so also check the file's content.
@@ -187,7 +189,7 @@ impl Node {
     }
 }
 
-/// Returns the sequence number up to which every webhook and sink has acknowledged the events.
+/// Returns the event sequence number that every webhook and sink (Kafka or PostgreSQL) has acknowledged.
 pub(crate) fn acknowledged_sequence(state: &Shard) -> u64 {
     let consumers = state.consumers().filter(|(name, _)| &***name != EVENT_FEED_CONSUMER);
     consumers.map(|(_, cursor)| cursor).fold(state.event_sequence(), u64::min)
@@ -198,8 +200,8 @@ fn redact_blocks(blocks: &[EventBlock], erasures: &ErasedBuyers) -> Result<Vec<E
     for event in blocks.iter().flat_map(|block| block.events_after(0)) {
         let mut event = event?;
         erasures.redact_event(&mut event);
-        // Only a PostgreSQL sink needs the erased buyer's id. After a backup is restored, that sink backfills
-        // from the shard's state, which applies the erasures without this event.
+        // Remove the buyer's id from the erasure event too. Only the export to PostgreSQL uses that id. After
+        // a restore, the export copies the shard's already redacted state, so it does not need this event.
         if let EventPayload::Erasure(buyer) = &mut event.payload {
             *buyer = BuyerId::erased();
         }

@@ -1,4 +1,5 @@
-//! Tracks product and reservation changes on this node, to drive live update streams.
+//! Tracks product and reservation changes on this node. One task, the consumer, collects the changes and uses
+//! them to update the clients' live streams.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -10,11 +11,11 @@ use tokio::time::Instant;
 /// Maximum number of reservation ids to buffer (1 MB). On overflow, the consumer must assume that everything
 /// changed.
 pub(crate) const CHANGED_RESERVATIONS_MAX: usize = 65_536;
-/// Number of changes in the `Invalidated` state after which the consumer is assumed to be gone. An active
-/// consumer calls [`ChangeTracker::next`] ten times a second.
+/// The consumer is assumed to be gone once this many changes have arrived in the `Invalidated` state. An
+/// active consumer ends that state sooner, because it calls [`ChangeTracker::next`] ten times a second.
 const UNPOLLED_CHANGES_MAX: usize = 10_000;
-/// Maximum time since the consumer last took changes, while more are waiting. After it, the consumer counts
-/// as idle, and other nodes stop collecting the ids of changed reservations for this node.
+/// The consumer counts as idle if changes are waiting and it has taken none for this long. Other nodes then
+/// stop collecting the ids of changed reservations for this node.
 const POLL_GAP_MAX: Duration = Duration::from_secs(2);
 
 /// Accumulator of changes, active from the first call to [`ChangeTracker::next`].
@@ -74,8 +75,8 @@ impl ChangeTracker {
         }
     }
 
-    /// Returns whether a consumer is active. A caller that skips collecting events because no consumer is
-    /// active must call [`ChangeTracker::invalidate`] afterwards, since a consumer may have started
+    /// Returns whether a consumer is active. If this returns `false`, a caller may skip recording its
+    /// changes. That caller must then call [`ChangeTracker::invalidate`], since a consumer may have started
     /// meanwhile.
     pub(crate) fn has_consumer(&self) -> bool {
         !matches!(*self.state(), TrackerState::Inactive)

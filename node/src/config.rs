@@ -23,36 +23,35 @@ pub struct Config {
     /// Cluster name. Peers from a different cluster are rejected.
     pub cluster: String,
     pub node: NodeId,
-    /// HTTP address for clients. Advertised to peers that do not have it in their configuration.
+    /// HTTP address for clients. The node also sends it to peers, whose configuration may not list it.
     pub http_address: String,
     /// Peer address of every node, including this one. These nodes bootstrap a new cluster; after that, the
-    /// log defines membership. An address here overrides the one in the log, so that a node can move.
+    /// Raft log defines membership. An address here overrides the one in the log, so that it can be changed.
     pub members: BTreeMap<NodeId, String>,
-    /// Zone and role of the nodes in `members`. A node that is absent has the defaults.
+    /// Zone and role of the nodes in `members`. A node without an entry here has the defaults.
     pub attributes: BTreeMap<NodeId, NodeAttributes>,
     /// Number of replicas of each shard in a new cluster.
     pub replica_count: u16,
     /// Number of shards. Fixed when the cluster is created.
     pub shard_count: u16,
     pub data_dir: PathBuf,
-    /// Election and heartbeat timing.
     pub timing: RaftTiming,
     /// Size of a write-ahead log segment, in bytes.
     pub segment_bytes: u32,
     /// Size of the in-memory cache of recent entries, shared by all shards, in bytes.
     pub cache_bytes: usize,
-    /// Minimum number of log bytes between snapshots. The size of the last snapshot applies if it is larger.
+    /// Minimum number of log bytes between snapshots. If the last snapshot is larger, its size is the
+    /// minimum.
     pub snapshot_log_bytes: u64,
     /// Number of log entries to keep after a snapshot covers them. A follower that lags further receives the
     /// snapshot instead of entries. Normally [`Config::RETAINED_ENTRIES`].
     pub retained_entries: u64,
-    /// How long each shard's journal (its event files) keeps events.
+    /// How long each shard keeps its events on disk.
     pub journal_retention: JournalRetention,
-    /// Time after a product is archived at which its orders move to disk. `None` keeps them in memory.
+    /// How long after a product is archived its orders move to disk. `None` keeps them in memory.
     pub archive_after: Option<Duration>,
-    /// Newest state machine version (version of the state machine's logic) that this node supports, normally
-    /// [`engine::MAX_STATE_MACHINE_VERSION`]. Tests override it to simulate an older or newer release during a
-    /// rolling upgrade.
+    /// Newest state machine version that this node supports, normally [`engine::MAX_STATE_MACHINE_VERSION`].
+    /// Tests override it to simulate an older or newer release during a rolling upgrade.
     pub max_state_machine_version: u16,
 }
 
@@ -103,8 +102,7 @@ impl Config {
     /// Supported numbers of replicas. An even number tolerates no more failures than the odd one below it.
     pub const REPLICA_COUNTS: [u16; 4] = [1, 3, 5, 7];
 
-    /// Returns the default for [`Config::replica_count`] in a cluster that starts with `storage_nodes` storage
-    /// nodes.
+    /// Returns the default for [`Config::replica_count`] in a new cluster with this many storage nodes.
     pub fn default_replicas(storage_nodes: usize) -> u16 {
         Config::REPLICA_COUNTS.into_iter().find(|&count| usize::from(count) == storage_nodes).unwrap_or(3)
     }
@@ -113,7 +111,6 @@ impl Config {
         self.attributes.get(&node).cloned().unwrap_or_default()
     }
 
-    /// Returns this node's role.
     pub fn role(&self) -> Role {
         self.attributes_of(self.node).role
     }
@@ -124,8 +121,8 @@ impl Config {
         nodes.filter(|(_, node)| node.role == Role::Storage).map(|(id, node)| (id, node.zone)).collect()
     }
 
-    /// Returns whether enough storage nodes are configured to found (bootstrap) a new cluster. If not, the
-    /// nodes can only join an existing cluster.
+    /// Returns whether enough storage nodes are configured to bootstrap a new cluster. If not, the nodes can
+    /// only join an existing cluster.
     pub fn can_bootstrap(&self) -> bool {
         self.storage_nodes().len() >= usize::from(self.replica_count)
     }
@@ -163,7 +160,7 @@ impl Config {
             quorum_loss_probe_interval: Some(2 * millis(self.timing.election_max) + 1),
             // A restarted leader must win a new election before it leads again.
             enable_leader_restore: Some(false),
-            // The shard actor triggers snapshots by log size in bytes.
+            // The shard's actor triggers snapshots itself, based on the log's size in bytes.
             snapshot_policy: openraft::SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: self.retained_entries,
             max_payload_entries: 64,
@@ -184,16 +181,18 @@ pub struct Env {
     pub transport: Arc<dyn Transport>,
     /// Mutual TLS for peer connections, if enabled.
     pub tls: Option<Tls>,
+    /// Where the index of archived orders is stored.
     pub archive_index: IndexStorage,
-    /// The public source of randomness that decides draws (lotteries).
+    /// The public source of randomness that decides lottery draws.
     pub beacon: Beacon,
-    /// Number of draw entries whose result one Raft command records, from 1 to [`DRAW_ALLOCATION_ENTRIES_MAX`].
-    /// Tests lower it so that even a small draw needs several commands and can be interrupted.
+    /// How many lottery entries get their result in one Raft command, from 1 to
+    /// [`DRAW_ALLOCATION_ENTRIES_MAX`]. Tests lower it so that even a small lottery needs several commands
+    /// and can be interrupted.
     pub draw_entries_per_command: usize,
 }
 
 impl Env {
-    /// Returns the production environment: real disk, writer threads, TCP without TLS, and no beacon relays.
+    /// Returns the production defaults: real disk, writer threads, plain TCP and no randomness servers.
     pub fn real() -> Env {
         Env {
             disk: Arc::new(RealDisk),

@@ -1,4 +1,4 @@
-//! Fuzz targets for peer and disk input, used by `node/fuzz` and the tests below.
+//! Fuzz targets for the decoders of peer messages and log records. `node/fuzz` and the tests below run them.
 //!
 //! Decoders must never panic, and must use memory proportional to the input size.
 
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
     use crate::samples;
 
-    /// Peak memory allowed per input byte; see `codec::decode`.
+    /// Peak memory allowed per input byte. A decoded value can be much larger than its encoding.
     const MEMORY_PER_INPUT_BYTE: usize = 128;
     /// Peak memory allowed regardless of input size, mostly for a connection's read buffer.
     const MEMORY_BASE_BYTES: usize = 256 << 10;
@@ -94,7 +94,7 @@ mod tests {
                 0 => bytes.truncate(offset),
                 1 => bytes.extend_from_within(offset..),
                 2 => bytes.insert(offset, rng.next().to_le_bytes()[0]),
-                // Length fields are near the start.
+                // Prefer the first bytes, where the length fields are.
                 3 if !bytes.is_empty() => bytes[offset.min(40)] = rng.next().to_le_bytes()[0],
                 _ if !bytes.is_empty() => bytes[offset] ^= 1 << rng.next_below(8),
                 _ => {}

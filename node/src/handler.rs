@@ -1,4 +1,4 @@
-//! Handles requests from peers.
+//! Handles requests from the other nodes of the cluster.
 
 use std::io;
 use std::sync::Arc;
@@ -55,7 +55,7 @@ pub(crate) struct NodeHandler {
     pub(crate) archive: Archive,
     /// Answers the reads of nodes that cache a shard instead of holding a replica.
     pub(crate) remote_cache: RemoteShardCache,
-    /// Passes on requests for units of products whose stock is split over shards (lanes).
+    /// Handles requests to transfer units between the shards that share a product's stock (its lanes).
     pub(crate) lanes: LanesHandle,
     pub(crate) delivery_status: DeliveryStatus,
     /// Reads the HTTP layer's counters of reservation and purchase requests.
@@ -78,7 +78,8 @@ impl NodeHandler {
             && !is_journal_failing(&self.replicas)
     }
 
-    /// Returns the highest log index of `shard` that `node` has acknowledged to this node, and in which term.
+    /// Returns the highest log index of `shard` that `node` has acknowledged to this node, with the Raft term
+    /// of that acknowledgement.
     fn match_index(&self, node: NodeId, shard: u16) -> log_loss_check::MatchIndexResponse {
         let (leader, index) = self.peers.match_index(node, shard).latest()?;
         Some((leader.into(), index))
@@ -138,8 +139,9 @@ impl PeerRequestHandler for NodeHandler {
     }
 
     fn on_unknown_shard(&self, shard: u16, is_from_leader: bool) {
-        // The first election of a new group needs the votes of empty replicas. A deleted replica does not
-        // vote.
+        // Open an empty replica of the shard, because the first election of a new Raft group needs the votes
+        // of empty replicas. If this node has deleted its replica, it must not vote, so only a message from
+        // the leader reopens the replica.
         let slot = self.replicas.slot(ShardId(shard));
         if let Some(slot) = slot.filter(|slot| is_from_leader || !slot.is_deleted()) {
             slot.open_requests.notify_one();
@@ -161,8 +163,9 @@ impl PeerRequestHandler for NodeHandler {
         writer?.map_err(io::Error::other)
     }
 
-    /// Handles a batch of forwarded requests without spawning a task. Each request completes by its deadline,
-    /// and the last request to complete sends the response for the whole batch.
+    /// Handles a batch of client requests that another node forwarded, without spawning a task. Each request
+    /// completes by its deadline, and the last to complete sends the response for the whole batch. Returns
+    /// any other kind of call unhandled.
     fn call_inline(
         &self,
         incoming: IncomingCall,

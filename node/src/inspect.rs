@@ -1,4 +1,4 @@
-//! Reads of the local replicas' state and Raft metrics, which may be stale.
+//! Reads the state and Raft metrics of this node's replicas. The results may be stale.
 
 use std::time::Duration;
 
@@ -30,8 +30,8 @@ impl Node {
         self.inspect(shard, engine::Shard::snapshot).await
     }
 
-    /// Returns whether `shard` still runs the initial state machine version (version of the state machine's logic),
-    /// as it does during a rolling upgrade.
+    /// Returns whether `shard` still runs the first version of the state machine, as it does during a rolling
+    /// upgrade.
     pub(crate) fn runs_initial_state_machine(&self, shard: ShardId) -> bool {
         self.replicas.slot(shard).is_none_or(|slot| {
             slot.stats.active_state_machine_version() == engine::INITIAL_STATE_MACHINE_VERSION
@@ -43,7 +43,8 @@ impl Node {
         Some(self.replicas.get(shard)?.stats.watch_event_sequence())
     }
 
-    /// Subscribes to the shard's leader info, which is `Some` while this node leads and is ready to serve.
+    /// Subscribes to the shard's [`LeaderInfo`]. The value is `Some` while this node leads the shard and is
+    /// ready to serve.
     pub fn leader_info(&self, shard: ShardId) -> Option<watch::Receiver<Option<LeaderInfo>>> {
         Some(self.replicas.slot(shard)?.leader_info.clone())
     }

@@ -5,11 +5,11 @@
 //! - [`shard`]: the logic that admits requests and applies committed entries.
 //! - [`route`]: routing of requests to the shard's leader.
 //! - [`payments`], [`provider_events`], [`delivery`]: calls that a leader makes to external services.
-//! - [`waiting_lists`]: the leader's part of shuffling a waiting queue and of draws (lotteries).
+//! - [`waiting_lists`]: the leader's work for shuffling waiting-room queues and running lottery draws.
 //! - [`product_cache`], [`changes`]: local reads and change notifications.
 //! - `lanes`: the coordination of products whose stock is split across shards.
 //! - `remote_cache`: cached reads of the shards that this node does not hold.
-//! - `replicas`: the open replicas, and how they open and are deleted as shards move.
+//! - `replicas`: opening and deleting this node's replicas as shards move between nodes.
 //! - `membership`, `failover`, `audit`: cluster management.
 //! - [`Node`] assembles these parts on top of the `raft` crate.
 

@@ -1,4 +1,4 @@
-//! Encoding of log entry payloads: a nonce followed by a batch of commands.
+//! Encodes the payload of a Raft log entry as a nonce followed by a batch of commands.
 
 use std::sync::Arc;
 
@@ -7,8 +7,8 @@ use engine::{Batch, Command, codec};
 use raft::types::Payload;
 
 const NONCE_BYTES: usize = 8;
-/// Bytes per unit of [`command_weight`]. A command's encoding, including its idempotency key and deadline, takes at
-/// most its weight times this size.
+/// Bytes per unit of [`command_weight`]. A command's encoding, including its idempotency key and deadline,
+/// takes at most its weight times this size.
 pub(crate) const COMMAND_BYTES_MAX: usize = 512;
 
 /// Upper bound on the bytes that the idempotency key, the deadline and the entry header add to a command.
@@ -17,7 +17,7 @@ const OVERHEAD_BYTES: usize = 72;
 /// Returns the size of a command in units of [`COMMAND_BYTES_MAX`]. Batches are split by weight so that each
 /// entry fits in the log.
 pub(crate) fn command_weight(command: &Command) -> usize {
-    // A reservation without a reference or metadata always fits in one unit, so it need not be measured.
+    // A `Reserve` command without `reference` or `metadata` always has weight 1, so skip measuring it.
     if let Command::Reserve(reserve) = command
         && reserve.reference.is_none()
         && reserve.metadata.is_empty()
@@ -27,7 +27,7 @@ pub(crate) fn command_weight(command: &Command) -> usize {
     (OVERHEAD_BYTES + codec::encoded_len(command)).div_ceil(COMMAND_BYTES_MAX)
 }
 
-/// A batch with the nonce that lets its proposer recognize it once committed.
+/// A batch with a nonce. The node that proposed the batch uses the nonce to recognize the committed entry.
 #[derive(Clone, Debug)]
 pub struct BatchWithNonce {
     /// Identifier chosen by the proposer, unique across nodes and restarts.
@@ -35,8 +35,8 @@ pub struct BatchWithNonce {
     pub batch: Batch,
 }
 
-/// Error decoding an entry. The log and the transport verify checksums, so this error means that a different
-/// release wrote the entry.
+/// An error in decoding an entry. The log and the transport verify checksums, so the cause is not corruption:
+/// a different release of the server wrote the entry.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The entry is shorter than the nonce.
@@ -46,7 +46,7 @@ pub enum Error {
     Batch(#[from] codec::Error),
 }
 
-/// Encodes an entry. The proposer does this once; the log, transport and followers share the bytes.
+/// Encodes an entry. Only the proposing node does this. The log, transport and followers reuse the bytes.
 pub fn encode(nonce: u64, batch: &Batch) -> Bytes {
     let mut bytes = Vec::with_capacity(NONCE_BYTES + 1 + 16 + batch.proposals.len() * 128);
     bytes.extend_from_slice(&nonce.to_le_bytes());

@@ -1,5 +1,6 @@
-//! Makes a shard refuse new stock holds and new queue, waitlist and lottery entries while any of its members
-//! is short of memory. Every member stores that data, so checking only the leader's memory is not enough.
+//! Makes a shard refuse new reservations and new queue, waitlist and lottery entries while any node with a
+//! replica of the shard is short of memory. Every replica stores that data, so checking only the leader's
+//! memory is not enough.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,7 +24,8 @@ use crate::{Node, call};
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Node {
-    /// Records whether this node is short of memory. Within a second or two, its shards' leaders know it.
+    /// Records whether this node is short of memory. The leaders of its shards learn of it within about two
+    /// seconds.
     pub fn set_memory_shortage(&self, is_short: bool) {
         self.is_short_of_memory.store(is_short, Ordering::Relaxed);
     }

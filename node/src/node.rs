@@ -50,7 +50,7 @@ pub struct Node {
     pub(crate) product_cache: Arc<ProductCache>,
     /// Cached reads of the shards that this node does not serve.
     pub(crate) remote_cache: RemoteShardCache,
-    /// The handle for requesting units of a product whose stock is split over shards (lanes).
+    /// Requests units of a product whose stock is split into lanes (one share of the stock per shard).
     pub(crate) lanes: LanesHandle,
     pub(crate) payment_tasks: Arc<PaymentTaskQueue>,
     pub(crate) peers: PeerPool,
@@ -101,7 +101,7 @@ impl Node {
         &self.router
     }
 
-    /// Returns whether this process was just paused; see [`Router::was_recently_paused`].
+    /// Returns whether this process has just resumed from a stall; see [`Router::was_recently_paused`].
     pub fn was_recently_paused(&self) -> bool {
         self.router.was_recently_paused()
     }
@@ -124,8 +124,8 @@ impl Node {
         self.log.stats()
     }
 
-    /// Returns the reason the next log segment cannot be allocated, if any. During a shortage the node
-    /// transfers leadership where possible, and it exits when the current segment is full.
+    /// Returns the reason why the next Raft log segment cannot be allocated, if any. While disk space is
+    /// short, the node transfers leadership where possible. It exits when the current segment is full.
     pub fn disk_shortage(&self) -> Option<Arc<str>> {
         self.disk_shortage.borrow().clone()
     }

@@ -1,9 +1,9 @@
 //! Coalescing queue of payment tasks for the shards that this node leads. A task is work with the payment
 //! provider, such as a capture or refund, that a reservation's payment saga needs.
 //!
-//! Tasks are derived from replicated state, so the queue is not durable. A new leader publishes all of a
-//! shard's tasks, then incremental updates, and clears them when its term ends. A slow consumer sees only the
-//! latest tasks of each reservation.
+//! Tasks are derived from replicated state, so the queue is not durable. A new leader first publishes all of
+//! a shard's tasks and then publishes only changes. It clears the tasks when its term ends. A slow consumer
+//! sees only the latest tasks of each reservation.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -1,5 +1,6 @@
-//! Connects a node to the payment provider: admits payments according to the provider's capacity, runs the
-//! saga actor and the event poller, and writes the results of the saga's tasks to the shard logs.
+//! Connects a node to the payment provider. This module limits new payments to the provider's capacity, runs
+//! the payment saga actor, and polls the provider's events. It also writes the result of each payment task to
+//! its shard's Raft log.
 
 use std::fmt;
 use std::sync::{Arc, Weak};
@@ -23,11 +24,12 @@ use crate::provider_events::EventPoller;
 use crate::shard::payment_admission::{PaymentAdmission, SharedPaymentAdmission};
 use crate::shard::request::ShardOp;
 
-/// Timeout for committing a task's result to the log. The saga then retries if the task is still pending.
+/// Timeout for committing a payment task's result to the Raft log. After a timeout, the saga retries if the
+/// task is still pending.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The provider client and its settings. The handle is created before the node starts. Clones share the
-/// client.
+/// The payment provider's client and its settings. The handle is created before the node starts. Clones share
+/// the client.
 #[derive(Clone)]
 pub struct ProviderHandle {
     /// The rate-limited client.
@@ -64,7 +66,7 @@ impl PaymentAdmission for AdmissionControl {
     }
 }
 
-/// A node's running payment saga and its provider.
+/// A node's running payment saga and event poller, and the provider client that they use.
 pub struct PaymentWorker {
     pub provider_handle: ProviderHandle,
     pub saga: SagaHandle,
@@ -106,7 +108,7 @@ impl PaymentWorker {
     }
 }
 
-/// Submits task results to the log through this node, as long as the node exists.
+/// Submits the results of payment tasks to the Raft log through this node, as long as the node exists.
 struct NodeJournal(Weak<Node>);
 
 impl ReportWriter for NodeJournal {

@@ -44,8 +44,8 @@ use crate::{Config, Error, actors};
 /// Number of snapshots that load at the same time at startup.
 const CONCURRENT_LOADS_MAX: usize = 8;
 
-/// The local replica of one shard. After it closes, its inbox may belong to a later replica; see
-/// [`Replica::while_open`].
+/// The local replica of one shard. After this replica closes, a later replica of the shard may reuse its
+/// inbox. [`Replica::while_open`] ends a task's work before that can happen.
 pub(crate) struct Replica {
     pub(crate) shard: ShardId,
     pub(crate) inbox: Arc<ShardInbox>,
@@ -57,14 +57,15 @@ pub(crate) struct Replica {
     pub(crate) audit_pages: AuditPageCache,
     pub(crate) membership: SharedMembership,
     pub(crate) leadership_check: Arc<LeadershipCheck>,
-    /// The leader's pending tasks for queues and draws (lotteries).
+    /// The leader's pending tasks for the shard's buyer queues and lottery draws.
     pub(crate) waiting_list_tasks: WaitingListTaskReceiver,
-    /// The cached views of the shard's queues, waitlists and draws.
+    /// The cached views of the shard's buyer queues, waitlists and lottery draws.
     pub(crate) waiting_list_views: WaitingListsViews,
     pub(crate) local_reads: LocalReads,
     /// `Some` if this node has deleted an earlier replica of the shard.
     pub(crate) tombstone: Option<Tombstone>,
-    /// Whether a member of the shard is short of memory, as last reported to the inventory actor.
+    /// Whether any node that hosts the shard is short of memory. This is the value last sent to the actor
+    /// that runs the shard's state machine.
     pub(crate) is_short_of_memory: AtomicBool,
     closed: CancellationToken,
     /// Tracks the futures that run in [`Replica::while_open`], so that stopping can wait for them.
@@ -199,7 +200,8 @@ impl Replica {
         )
         .with_max_state_machine_version(deps.config.max_state_machine_version);
         let (state_machine_dropped, tombstone) = (machine.dropped_token(), slot.tombstone());
-        // `members::publish` enables elections once the replica has a current membership.
+        // A tombstone means that this node was once removed from the shard. The replica must not start
+        // elections until it sees a membership newer than that removal. `members::publish` then enables them.
         let raft_config = openraft::Config { enable_elect: tombstone.is_none(), ..deps.raft_config.clone() };
         let started = Raft::new(
             deps.config.node,
@@ -262,13 +264,14 @@ impl Replica {
     }
 
     /// After [`Replica::stop`], waits until openraft can no longer send entries or a snapshot to the inbox.
-    /// Only then may another replica use it.
+    /// Only then may another replica use the inbox.
     pub(crate) async fn wait_for_state_machine_drop(&self) {
         self.state_machine_dropped.cancelled().await;
     }
 }
 
-/// Stops the inventory actor, which stops the expiry actor, and closes the journal.
+/// Stops the inventory actor and closes the journal (the shard's event files). Stopping the inventory actor
+/// also stops the expiry actor.
 async fn stop_actor(shard: ShardId, inbox: &ShardInbox, journal: &Journal) {
     let (done, stopped) = oneshot::channel();
     inbox.push_work(InternalWork::Stop(done));

@@ -24,27 +24,28 @@ use crate::shard::inbox::ShardInbox;
 use crate::shard::leader_info::LeaderInfo;
 use crate::shard::stats::ShardStats;
 
-/// The handles of one shard that exist whether or not this node has a replica of it. An open replica shares
-/// them, so that a request is routed without looking the replica up.
+/// The handles of one shard that exist whether or not this node has a replica of the shard. An open replica
+/// uses these same handles, so routing a request does not need to look up the replica.
 pub(crate) struct ReplicaSlot {
     pub(crate) shard: ShardId,
     /// Closed unless a replica is open.
     pub(crate) inbox: Arc<ShardInbox>,
     pub(crate) stats: Arc<ShardStats>,
-    /// The shard's leader. Set by the replica while it serves, and otherwise by the cluster directory, from
+    /// The shard's leader. The local replica sets it while that replica is a voter. Otherwise it is set from
     /// the reports of other nodes.
     pub(crate) leader: watch::Sender<Option<NodeId>>,
-    /// `Some` while this node leads the shard and is ready.
+    /// `Some` while this node leads the shard and is ready to handle requests.
     pub(crate) leader_info: watch::Receiver<Option<LeaderInfo>>,
     pub(crate) leader_info_sender: watch::Sender<Option<LeaderInfo>>,
-    /// The shard's membership. Set by the open replica, and otherwise by the cluster directory. Until either
-    /// has set it, it lists the voters of the initial placement.
+    /// The shard's Raft membership. The local replica sets it while that replica is open. Otherwise it is set
+    /// from the reports of other nodes. It starts as the voters that the configuration assigns to the shard.
     pub(crate) membership: SharedMembership,
-    /// The shard's part of the write-ahead log. It keeps this node's vote when the replica is deleted.
+    /// The shard's part of the write-ahead log. It keeps this node's Raft vote even after the replica is
+    /// deleted.
     pub(crate) log: ShardLog,
     /// `Some` if this node has ever deleted a replica of the shard.
     pub(crate) tombstone: watch::Sender<Option<Tombstone>>,
-    /// Notified when another node addresses the shard's Raft group while no replica is open.
+    /// Notified when another node sends a message to the shard's Raft group while no replica is open here.
     pub(crate) open_requests: Notify,
     serving: watch::Sender<bool>,
     replica: RwLock<Option<Arc<Replica>>>,
@@ -93,13 +94,13 @@ impl ReplicaSlot {
         self.tombstone().is_some_and(|tombstone| !tombstone.is_reopened)
     }
 
-    /// Returns whether this node has ever deleted a replica of the shard, which proves that its group exists.
+    /// Returns whether this node has ever deleted a replica of the shard. If so, its Raft group exists.
     pub(crate) fn has_tombstone(&self) -> bool {
         self.tombstone.borrow().is_some()
     }
 }
 
-/// One [`ReplicaSlot`] per shard. Clones share them.
+/// One [`ReplicaSlot`] per shard. Clones share the slots.
 #[derive(Clone)]
 pub(crate) struct Replicas {
     slots: Arc<[ReplicaSlot]>,

@@ -1,6 +1,7 @@
 //! Builds the data directory of a node in a new cluster from another cluster's backup.
 //!
-//! The state and its log index are preserved. The membership is replaced and terms restart from zero.
+//! Each shard keeps its state and its last log index. Its Raft membership is replaced, and terms restart from
+//! zero.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -59,10 +60,11 @@ pub struct VerifiedSnapshot {
     pub crc32c: u32,
     /// Sequence number of the newest event that the snapshot reflects.
     pub event_sequence: u64,
-    /// Sequence number up to which every webhook and sink had acknowledged the events.
+    /// Sequence number up to which every event consumer (webhook, PostgreSQL or Kafka) had acknowledged the
+    /// events.
     pub acknowledged_sequence: u64,
     /// Whether the shard's events must be backed up from its journal (the event files on disk). False under
-    /// version 1 of the state machine's rules, whose snapshots contain the undelivered events.
+    /// state machine version 1, whose snapshots contain the undelivered events.
     pub needs_journal: bool,
     pub archive_files: Vec<Arc<ArchiveFile>>,
     /// The shard's lane of each product that has lanes. A lane is one shard's share of a product's stock.
@@ -75,8 +77,8 @@ pub struct BackupFiles {
     pub dir: PathBuf,
     /// One file per shard, in shard order.
     pub snapshots: Vec<PathBuf>,
-    /// Journal files (events) and archive files (old orders), in directories named after their shard. Their
-    /// paths are relative, and the same in `dir` and in a data directory.
+    /// Journal files (events) and archive files (old orders), in directories named after their shard. Each
+    /// path is relative to `dir`, and the file is restored to the same relative path in the data directory.
     pub journal_and_archive_files: Vec<PathBuf>,
 }
 
@@ -120,11 +122,12 @@ pub fn verify_snapshot(path: &Path, shard: ShardId) -> Result<VerifiedSnapshot, 
     })
 }
 
-/// Atomically creates the data directory of the node in `config`, with the shards that a new cluster places
-/// on it. Blocks the thread.
+/// Atomically creates the data directory of the node in `config`. It contains the shards that a new cluster
+/// would assign to that node. Blocks the thread.
 ///
 /// # Errors
-/// Fails if the directory is not empty, a snapshot is invalid or the nodes are too few, and on I/O errors.
+/// Fails if the directory is not empty, a snapshot is invalid, `config` has too few storage nodes, or I/O
+/// fails.
 pub fn restore(config: &Config, backup: &BackupFiles) -> Result<(), Error> {
     let target = config.data_dir.as_path();
     if !config.can_bootstrap() {
@@ -134,7 +137,7 @@ pub fn restore(config: &Config, backup: &BackupFiles) -> Result<(), Error> {
         return Err(Error::NotEmpty { path: target.to_owned() });
     }
     let disk: Arc<dyn Disk> = Arc::new(RealDisk);
-    // The parent of a bare name is the empty path, which cannot be opened.
+    // The parent of a bare name is the empty path, which cannot be opened, so use "." instead.
     let parent = target.parent().filter(|parent| !parent.as_os_str().is_empty());
     let parent = parent.unwrap_or(Path::new(".")).to_owned();
     let mut staging = target.as_os_str().to_owned();
@@ -149,8 +152,8 @@ pub fn restore(config: &Config, backup: &BackupFiles) -> Result<(), Error> {
     let store = SnapshotStore::open(Arc::clone(&disk), &data_dir.snapshot_dir())?;
     let placements = config.initial_placement();
     if placements.iter().any(|placement| !placement.voters.contains(&config.node)) {
-        // Record that every shard already exists. Without this record, if none of a shard's own nodes was
-        // restored, those nodes would bootstrap it again as an empty shard.
+        // Some shards are assigned only to other nodes. If the operator restores none of those nodes, they
+        // would bootstrap such a shard as new and empty. Prevent that by recording that every shard exists.
         mark_all_shards_existing(Arc::clone(&disk), &staging, config.shard_count)
             .map_err(io_error("write to", &staging))?;
     }
@@ -184,7 +187,8 @@ fn io_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> E
     move |source| Error::Io { operation, path, source }
 }
 
-/// Copies a file durably, without its permissions: a backup may have been made read-only.
+/// Copies a file and syncs the copy. Permissions are not copied, because a backup may have been made
+/// read-only.
 fn copy_file(source: &Path, target: &Path) -> io::Result<()> {
     let dir = target.parent().expect("the target is in the data directory");
     RealDisk.create_dir(dir)?;

@@ -1,5 +1,5 @@
-//! Hooks that report replica activity to the invariant checkers of the deterministic simulation tests. The
-//! `raft` crate has more hooks, and [`crate::Env`] injects disk and network. Not part of release builds.
+//! Hooks that report replica activity to the invariant checkers of the deterministic simulation tests.
+//! Release builds do not include this module.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -21,7 +21,7 @@ pub trait SimulatedNodeHost: raft::simulation::SimulatedHost {
     /// Called after a replica applies `entry`, with the resulting state hash.
     fn on_applied(&self, shard: ShardId, entry: &CommittedEntry, hash: u64);
 
-    /// Called when a replica is about to apply a committed membership.
+    /// Called when a replica is about to apply a committed Raft membership change.
     fn on_membership(&self, shard: ShardId, members: &Members);
 
     /// Called when a replica opens, before it applies anything. A process can open a shard several times.

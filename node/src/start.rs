@@ -1,4 +1,4 @@
-//! Node startup: opens the data directory, assembles the parts and spawns their tasks.
+//! Node startup: opens the data directory, builds the node's components and spawns their background tasks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -45,8 +45,8 @@ use crate::{Config, Env, Error, Node, journal, memory_shortage};
 impl Node {
     /// Opens the data directory, starts the replicas and serves peers on `listener`.
     ///
-    /// Shards led by this node consult `payment_admission` before starting a provider payment. The
-    /// actors run on the calling thread.
+    /// Each shard that this node leads asks `payment_admission` whether a new card payment may start. The
+    /// node's actix actors run on the calling thread.
     ///
     /// # Panics
     /// Panics outside of a `LocalRuntime` or `LocalSet`.
@@ -61,7 +61,8 @@ impl Node {
         Node::start_with_env(Env::real(), config, listener, payment_admission)
     }
 
-    /// Like [`Node::start`], but in the given environment.
+    /// Like [`Node::start`], but takes the disk, network transport and other external dependencies from
+    /// `env`.
     pub fn start_with_env(
         env: Env,
         config: Config,
@@ -71,8 +72,8 @@ impl Node {
         Node::start_boxed(env, config, Box::new(listener), payment_admission)
     }
 
-    /// Boxed and non-generic so that the node and its Raft groups are compiled once in this crate instead of
-    /// in every crate that starts a node.
+    /// This function is non-generic and returns a boxed future, so that the node's code is compiled once in
+    /// this crate instead of in every crate that starts a node.
     fn start_boxed(
         env: Env,
         config: Config,
@@ -296,7 +297,7 @@ impl Node {
     }
 }
 
-/// Returns the addresses of the configured peers, excluding retired nodes.
+/// Returns the addresses of the configured peers, except those that have permanently left the cluster.
 fn peer_addresses(config: &Config, registry: &PeerRegistry) -> BTreeMap<NodeId, String> {
     let retired = registry.retired_nodes();
     let is_peer = |node: &NodeId| *node != config.node && !retired.contains(node);

@@ -2,10 +2,11 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Window length. A sample counts for between one and two windows.
+/// Window length. A sample stays in the minimum until the end of the window after its own.
 const WINDOW_US: u64 = 500_000;
 
-/// Minimums of two consecutive windows, each packed as window number (high 32 bits) and value.
+/// The minimums of two consecutive windows. Each atomic holds a window number in its high 32 bits, and that
+/// window's minimum in its low 32 bits.
 #[derive(Debug, Default)]
 pub(crate) struct WindowedMin([AtomicU64; 2]);
 

@@ -1,10 +1,11 @@
-//! Currencies and amounts that the provider accepts in one payment.
+//! Currencies and amounts that the payment provider (Stripe) accepts in one payment.
 //!
-//! The minimums, the maximum and the rule for ISK and UGX are those of <https://docs.stripe.com/currencies>.
-//! The list of currencies, which depends on the account's country, and the rule for three decimals come from
-//! secondary sources. A limit that is too strict loses a sale; a limit that is too lax only means that the
-//! provider refuses the payment later. Amounts are in the provider's unit, which is the ISO 4217 minor unit
-//! except for ISK and UGX.
+//! Amounts are in Stripe's unit, which is the ISO 4217 minor unit except for ISK and UGX.
+//!
+//! The minimums, the maximum and the handling of ISK and UGX follow <https://docs.stripe.com/currencies>. The
+//! list of currencies and the handling of three-decimal currencies come from secondary sources. Stripe's own
+//! list depends on the country of the Stripe account. When in doubt, prefer a lax limit: a limit that is too
+//! strict loses a sale, whereas a limit that is too lax only means that Stripe refuses the payment later.
 
 use engine::{AmountLimits, Currency};
 
@@ -15,8 +16,9 @@ const CURRENCIES: &str = "aed afn all amd ang aoa ars aud awg azn bam bbd bdt bg
     myr mzn nad ngn nio nok npr nzd omr pab pen pgk php pkr pln pyg qar ron rsd rub rwf sar sbd scr sek sgd shp sle sos srd \
     std szl thb tjs tnd top try ttd twd tzs uah ugx usd uyu uzs vnd vuv wst xaf xcd xcg xof xpf yer zar zmw";
 
-/// Minimum charge by the account's settlement currency. A charge in another currency must still reach that
-/// minimum after conversion, which only the provider can check.
+/// Minimum payment in each currency, assuming that the Stripe account is paid out in that currency. A payment
+/// in another currency must reach the payout currency's minimum after conversion, which only Stripe can
+/// check.
 const MINIMUM_AMOUNTS: &[(&str, u64)] = &[
     ("aed", 200),
     ("ars", 50),
@@ -52,11 +54,12 @@ const MINIMUM_AMOUNTS: &[(&str, u64)] = &[
 ];
 
 /// Maximum card payment in every currency: twelve digits. American Express (nine digits) and other payment
-/// methods (mostly eight) allow less, but the payment method is unknown when a price is set.
+/// methods (mostly eight) allow less. The highest limit is used because the payment method is unknown when a
+/// price is set.
 const AMOUNT_MAX: u64 = 999_999_999_999;
 
 /// Currencies whose amounts must be a multiple of 10 (they have three decimals) or of 100 (they have no
-/// decimals, but the provider counts them in hundredths).
+/// decimals, but Stripe counts them in hundredths).
 const MULTIPLE_OF_10_CURRENCIES: &[&str] = &["bhd", "jod", "kwd", "omr", "tnd"];
 const MULTIPLE_OF_100_CURRENCIES: &[&str] = &["isk", "ugx"];
 
@@ -93,7 +96,7 @@ mod tests {
             ("kwd", 10, 10),
             ("isk", 100, 100),
             ("ugx", 100, 100),
-            // Only payouts in these two currencies must be multiples of 100.
+            // Stripe requires multiples of 100 in HUF and TWD only for payouts, not for payments.
             ("huf", 17_500, 1),
             ("twd", 1, 1),
         ] {

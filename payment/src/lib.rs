@@ -1,9 +1,10 @@
-//! Payment provider integration: API client, rate limiting, the saga, webhooks and reconciliation.
+//! Integrates the payment provider (Stripe): API client, rate limiting, the payment saga, webhooks and
+//! reconciliation.
 //!
-//! The engine (the replicated state machine) decides whether a buyer gets an order. This crate runs the
-//! provider operations that the engine requests (tasks) and returns their results (reports). The engine
-//! checks each report against its current state, so any work here can be repeated, run on two nodes at once,
-//! or be lost in a crash.
+//! The `engine` crate, a replicated state machine, decides whether a buyer gets an order. This crate makes
+//! the provider calls that the engine requests and returns their results. The engine checks each result
+//! against its current state, so any work here can safely be repeated, run on two nodes at once, or be lost
+//! in a crash.
 
 mod amounts;
 pub mod client;

@@ -1,4 +1,4 @@
-//! Metrics for provider calls.
+//! Metrics for calls to the payment provider.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -9,7 +9,8 @@ use telemetry::metrics::{BucketLayout, Histogram, HistogramSnapshot};
 
 use crate::client::{CallOutcome, Endpoint, IntentStatus, ProviderObject};
 
-/// Latency buckets. A remote provider responds in tenths of a second, and the longest timeout is 80 s.
+/// The buckets range from 10 ms to 80 s, which is the longest timeout of a call. A typical call takes a few
+/// tenths of a second.
 const LATENCY_BUCKETS: BucketLayout = BucketLayout::micros(&[
     10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 2_500_000, 5_000_000, 10_000_000,
     30_000_000, 80_000_000,
@@ -43,12 +44,13 @@ impl Default for CallMetrics {
 
 #[derive(Clone, Debug)]
 pub struct CallMetricsSnapshot {
-    /// Call counts by endpoint and result: `done`, `requires_action` (the buyer must act first), `declined`,
-    /// `refused`, `spent` (idempotency key exhausted), or the name of a retry reason.
+    /// Call counts by endpoint and result. The result is `done`, `requires_action` (the buyer must act
+    /// first), `declined`, `refused`, `spent` (the idempotency key is no longer usable), or the reason for a
+    /// retry.
     pub calls: BTreeMap<(Endpoint, &'static str), u64>,
     /// Call latency by endpoint, excluding the wait for a rate limit permit.
     pub latencies: BTreeMap<Endpoint, HistogramSnapshot>,
-    /// Number of calls waiting for a permit, by account.
+    /// The number of calls that are waiting for a rate limit permit, by provider account.
     pub waiting_calls: BTreeMap<AccountName, usize>,
 }
 

@@ -1,4 +1,4 @@
-//! Entry point for provider calls: rate limits each call, sends it once and records metrics.
+//! Entry point for calls to the payment provider. Rate limits each call, sends it once and records metrics.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ pub struct Provider {
 }
 
 impl Provider {
-    /// Creates a provider that sends requests through `transport`. Must be called within a Tokio runtime.
+    /// Creates a client that sends requests through `transport`. Must be called within a Tokio runtime.
     pub fn new(transport: Arc<dyn Transport>, config: &Config) -> Provider {
         Provider {
             client: ProviderClient::new(transport, config),
@@ -33,9 +33,9 @@ impl Provider {
         }
     }
 
-    /// Waits until a payment through `account` may start, which is shortly before its first call can get a
-    /// rate limit permit. Returns `false` if the wait is cancelled or the rate limiter cannot queue the
-    /// payment.
+    /// Waits until a new payment through `account` may start. A payment may start when the rate limiter is
+    /// about to allow its first call. Returns `false` if the wait is cancelled or the rate limiter cannot
+    /// queue the payment.
     pub async fn wait_to_start(
         &self,
         account: &AccountName,
@@ -85,7 +85,8 @@ impl Provider {
         &self.accounts
     }
 
-    /// Returns a handle that admits a new payment only if it can be authorized in time.
+    /// Returns a handle that refuses a new payment if the rate limit would delay its authorization for too
+    /// long.
     pub fn admission_control(&self) -> AdmissionControl {
         self.limiter.admission_control()
     }

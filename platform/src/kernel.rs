@@ -1,4 +1,4 @@
-//! Calls that correctness depends on, chosen at compile time for the target's kernel.
+//! System calls for the clock and the page cache. Each is chosen at compile time for the target's kernel.
 
 use std::fs::File;
 use std::io;
@@ -19,8 +19,8 @@ pub const CLOCK_COUNTS_SUSPEND: bool =
 /// Returns monotonic microseconds since boot, including suspend if [`CLOCK_COUNTS_SUSPEND`]. On Linux it
 /// costs one vDSO call.
 ///
-/// A node must notice a suspend, or it would treat requests that waited in socket buffers as new (see
-/// `docs/adr/0005-refusals.md`).
+/// A node must notice that its machine was suspended. Otherwise it would treat old requests that waited in
+/// socket buffers as new ones (see `docs/adr/0005-refusals.md`).
 #[inline]
 pub fn micros_since_boot() -> u64 {
     let time = clock_gettime(BOOT_CLOCK);
@@ -30,8 +30,9 @@ pub fn micros_since_boot() -> u64 {
 /// Evicts a file's clean pages from the page cache, so that later reads go to the device. Does nothing on
 /// systems without `posix_fadvise`.
 ///
-/// Recovery needs this on Linux, which keeps the pages of a failed write and marks them clean. macOS leaves
-/// such pages dirty or discards them.
+/// Raft log recovery calls this to read what is really on disk. After a failed write, Linux keeps the
+/// unwritten pages in the cache and marks them clean. macOS leaves such pages dirty or discards them, so it
+/// needs no eviction.
 pub fn drop_cache(file: &File) -> io::Result<()> {
     cfg_select! {
         any(target_os = "linux", target_os = "android", target_os = "freebsd") => {

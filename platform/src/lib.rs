@@ -3,11 +3,13 @@
 //! [`Platform`] covers tuning and monitoring. It has a Linux and a portable implementation, and
 //! `FLASHSALE_PLATFORM=portable` selects the portable one on Linux.
 //!
-//! Correctness depends on [`micros_since_boot`] and [`drop_cache`]. The right system call for each depends on the
-//! kernel, so it is chosen at compile time, regardless of `FLASHSALE_PLATFORM`.
+//! [`micros_since_boot`] and [`drop_cache`] are not part of [`Platform`], because the server is only correct
+//! if they use the right system call for the kernel. That call is chosen at compile time, regardless of
+//! `FLASHSALE_PLATFORM`.
 //!
-//! Syncs need no wrapper. On macOS, where `fsync` leaves data in the drive's cache, [`File::sync_all`] and
-//! [`File::sync_data`] use `F_FULLFSYNC`. `rustix::fs::fsync` does not, so do not use it.
+//! To flush a file to disk, use [`File::sync_all`] or [`File::sync_data`], never `rustix::fs::fsync`. On
+//! macOS, plain `fsync` leaves data in the drive's cache, and only the `File` methods use `F_FULLFSYNC`
+//! instead.
 
 mod kernel;
 #[cfg(target_os = "linux")]
@@ -36,7 +38,8 @@ const AVAILABLE_PLATFORMS: &[&dyn Platform] = &[
 static SELECTED_PLATFORM: LazyLock<Result<&dyn Platform, UnknownPlatform>> =
     LazyLock::new(|| find_platform(&env::var_os(PLATFORM_ENV_VAR).unwrap_or_default().to_string_lossy()));
 
-/// Tuning and monitoring facilities. The implementation has no effect on stored data or the peer protocol.
+/// Tuning and monitoring facilities. The choice of implementation affects neither stored data nor the
+/// protocol between nodes.
 pub trait Platform: Sync {
     /// The value of `FLASHSALE_PLATFORM` that selects this implementation.
     fn name(&self) -> &'static str;
@@ -65,8 +68,8 @@ pub trait Platform: Sync {
     /// Disables transparent huge pages for future page faults, where they exist.
     fn disable_huge_pages(&self) -> io::Result<()>;
 
-    /// Stops the current thread, and the threads and processes that it spawns, from preempting others when
-    /// they wake, where the scheduler supports that.
+    /// Where the scheduler supports it, stops the current thread from preempting other threads when it wakes.
+    /// Threads and processes that it spawns inherit this policy.
     fn use_batch_scheduling(&self) -> io::Result<()>;
 
     /// Returns this process's resource usage.
@@ -96,7 +99,8 @@ pub struct UnknownPlatform {
     choices: String,
 }
 
-/// Checks `FLASHSALE_PLATFORM`, which is read only once. A program calls this before [`current`].
+/// Checks that `FLASHSALE_PLATFORM` names an available implementation. Call this before [`current`]. The
+/// variable is read only once per process.
 pub fn check_selection() -> Result<(), UnknownPlatform> {
     SELECTED_PLATFORM.clone().map(drop)
 }

@@ -1,4 +1,4 @@
-//! The implementation for any Unix system.
+//! The [`Platform`] implementation that works on any Unix system.
 
 use std::fs::File;
 use std::os::fd::BorrowedFd;
@@ -13,8 +13,8 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::{Platform, ProcessUsage};
 
-/// The soft limit on open files to request, which is `OPEN_MAX` on macOS. The hard limit there is usually
-/// unlimited, but a higher soft limit may be rejected or ignored.
+/// The soft limit on open files to request. The value is macOS's `OPEN_MAX`: macOS may reject or ignore a
+/// higher soft limit, even though its hard limit is usually unlimited.
 const OPEN_FILES_TARGET: u64 = 10_240;
 /// The size of the socket's send buffer, which bounds unsent data. The buffer also holds data that is sent
 /// but not acknowledged, so a much smaller buffer would slow large responses.
@@ -55,7 +55,8 @@ impl Platform for Portable {
         None
     }
 
-    /// Includes pages of mapped files, so a shortage is reported slightly early.
+    /// Returns the resident memory. It includes pages of mapped files, so callers detect a memory shortage
+    /// slightly early.
     fn memory_used(&self) -> io::Result<u64> {
         let stats = memory_stats::memory_stats();
         Ok(stats.ok_or_else(|| io::Error::other("the system did not report it"))?.physical_mem as u64)

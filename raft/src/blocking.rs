@@ -1,4 +1,4 @@
-//! Blocking operations: work on tokio's blocking thread pool, and mutexes.
+//! Helpers for running work on tokio's blocking thread pool and for locking mutexes.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -14,12 +14,12 @@ use crate::types::NodeId;
 
 const IDENTITY_FILE: &str = "identity";
 const LOCK_FILE: &str = "lock";
-/// Marks that the log was created. A node that has lost its log must not start a new log, because it may have
-/// acknowledged entries.
+/// A file whose presence shows that the Raft log was created. If the log is later missing, the node refuses
+/// to start with an empty one, because it may have acknowledged the lost entries.
 const LOG_CREATED_FILE: &str = "log-begun";
-/// Marks that this node's state diverged from the other replicas, and holds the reason.
+/// A file that is written when this node's state has diverged from the other replicas. It holds the reason.
 const DIVERGED_FILE: &str = "diverged";
-/// Maximum number of bytes read from the divergence marker.
+/// Maximum number of bytes read from [`DIVERGED_FILE`].
 const REASON_BYTES_MAX: u64 = 4 << 10;
 const MAGIC: [u8; 8] = *b"FLASHDIR";
 
@@ -40,7 +40,7 @@ struct DataDirIdentity {
 
 /// The cluster and node that a data directory belongs to.
 ///
-/// Includes the shard count, which is fixed at bootstrap because a product's shard is a hash modulo that
+/// It includes the shard count, which must never change: a product's shard is its id's hash modulo that
 /// count.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DataDirOwner {

@@ -17,7 +17,7 @@ pub fn decode_stream(bytes: &[u8], count_rpc_decodings: impl Fn(&[u8]) -> usize)
     let bytes_max = Options::new("fuzzed", 1).frame_bytes_max;
     let mut reader = FrameReader::new(bytes, bytes_max, Arc::new(Counters::default()));
     let mut decodings = 0;
-    // Reading from a slice is always ready.
+    // Reading from a slice never waits, so one poll is enough.
     while let Some(Ok(Some(frame))) = reader.next().now_or_never() {
         decodings += count_decodings(&frame.body) + count_rpc_decodings(&frame.body);
     }

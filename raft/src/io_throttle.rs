@@ -9,8 +9,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Size of one background write, in whole blocks. It is small because each write and each sync of the
-/// write-ahead log may queue behind one background write (ADR 2).
+/// The size of one background write, a multiple of the disk's block size. It is small because each write and
+/// each sync of the write-ahead log may have to wait for one background write.
 pub(crate) const WRITE_CHUNK_BYTES: u32 = 64 << 10;
 /// Minimum working time between two pauses.
 const WORK_TIME_MIN: Duration = Duration::from_micros(100);
@@ -19,7 +19,7 @@ const PAUSE_FACTOR: u32 = 3;
 /// Cap on a pause, so that the work still finishes on a slow machine.
 const PAUSE_MAX: Duration = Duration::from_millis(5);
 
-/// Switch that disables throttling while a caller is waiting for the work. Clones share state.
+/// Disables throttling while someone is waiting for the background work to finish. Clones share state.
 #[derive(Clone, Debug, Default)]
 pub struct ThrottleBypass(Arc<AtomicUsize>);
 
@@ -41,7 +41,7 @@ impl Drop for BypassGuard {
     }
 }
 
-/// Duty-cycle throttle for work on a blocking thread.
+/// Slows down work on a blocking thread by sleeping between units of work.
 #[derive(Debug)]
 pub struct IoThrottle {
     bypass: ThrottleBypass,
@@ -56,7 +56,7 @@ impl IoThrottle {
 
     /// Sleeps in proportion to the preceding work, unless bypassed. Call this between units of work.
     pub fn pause(&mut self) {
-        // The simulation runs on virtual time.
+        // Do not sleep in the simulation, which runs on virtual time.
         #[cfg(feature = "simulation")]
         if crate::simulation::blocking_delay().is_some() {
             return;
@@ -67,7 +67,7 @@ impl IoThrottle {
         }
     }
 
-    /// Returns whether throttling is in effect, that is, not bypassed.
+    /// Returns whether throttling is in effect, which it is unless a [`BypassGuard`] exists.
     pub fn is_active(&self) -> bool {
         self.bypass.0.load(Relaxed) == 0
     }

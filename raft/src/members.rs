@@ -1,5 +1,5 @@
-//! Membership of a shard's Raft group. It comes from the configuration until the log contains a membership
-//! entry.
+//! The membership of a shard's Raft group. The members come from the node's configuration until the Raft log
+//! contains a membership entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use crate::types::{NodeId, StoredMembership};
 /// Members of a shard's Raft group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Members {
-    /// Index of the membership entry, or `None` if the members come from the configuration.
+    /// Log index of the membership entry, or `None` if the members come from the configuration.
     pub log_index: Option<u64>,
     /// Voter sets. There are two sets during joint consensus, when a quorum needs a majority of each set.
     pub voter_sets: Vec<BTreeSet<NodeId>>,
@@ -46,8 +46,8 @@ impl Members {
         self.voter_sets.iter().flatten().copied().collect()
     }
 
-    /// Returns the voters other than `leader`, in the order in which they should succeed it. The order is
-    /// rotated per shard, so that a failed leader's shards move to different nodes.
+    /// Returns the voters other than `leader`, in the order in which they should take over if `leader` fails.
+    /// The order is rotated per shard, so that different nodes take over a failed node's shards.
     pub fn failover_order(&self, leader: NodeId, shard: u16) -> Vec<NodeId> {
         let mut candidates: Vec<NodeId> =
             self.all_voters().into_iter().filter(|&node| node != leader).collect();

@@ -1,4 +1,5 @@
-//! Terminates the process when a node cannot safely continue. Acknowledged data is already on disk.
+//! Terminates the process when a node cannot safely continue. No cleanup is needed, because acknowledged data
+//! is already on disk.
 
 use std::panic::AssertUnwindSafe;
 
@@ -6,7 +7,7 @@ use futures_util::FutureExt;
 
 const EXIT_FAILURE: i32 = 1;
 
-/// Logs `reason` and exits immediately with code 1, without cleanup or further acknowledgements.
+/// Logs `reason` and exits immediately with code 1, so that the node acknowledges no more writes.
 pub fn exit_with_error(reason: &str) -> ! {
     tracing::error!("{reason}");
     #[cfg(feature = "simulation")]

@@ -1,8 +1,8 @@
-//! Grow-only history of node replacements and retired node ids.
+//! Grow-only history of which cluster nodes replaced which, and of the node ids that must not be reused.
 //!
 //! Every node stores its copy durably, and copies are merged by set union. A node and its successive
-//! replacements form a *lineage*. A new node takes the place of each shard's member from the same lineage, so
-//! that the shard keeps one voter from that lineage.
+//! replacements form a *lineage*. In each shard, a new node takes the place of the member that belongs to its
+//! own lineage, so the shard keeps one voter from that lineage.
 
 use std::collections::BTreeSet;
 
@@ -120,8 +120,8 @@ impl ReplacementHistory {
         }
         let mut lineage = self.clone().merge(&ReplacementHistory::from_pair(old, new)).lineage(old);
         lineage.remove(&new);
-        // A rival is a node of the lineage, other than `old` and `new`, that has no successor. It has
-        // replaced `old`, or is replacing it.
+        // Look for a node of the lineage, other than `old` and `new`, that has no successor. Such a node has
+        // already replaced `old`, or is replacing it.
         let competing_replacement =
             lineage.iter().copied().find(|&node| node != old && self.successor(node).is_none());
         match competing_replacement {

@@ -19,7 +19,7 @@ pub trait SimulatedHost {
     /// Returns the latency of the next log write, from request to completed sync.
     fn sync_delay(&self) -> Duration;
 
-    /// Terminates the node's process. Anything that it does afterwards has no effect.
+    /// Terminates the node's simulated process. Anything that the node does afterwards has no effect.
     fn terminate(&self);
 }
 

@@ -1,9 +1,10 @@
-//! What a node remembers of a replica that it has deleted.
+//! Tombstones: what a node remembers about a shard's replica after deleting it.
 //!
 //! Raft assumes that a member never forgets its log. A stale member that missed some membership changes may
 //! still count this node as a voter. With an empty log, this node would vote for that member, so the two
-//! could form a quorum of the old membership and overwrite committed entries. The tombstone prevents that.
-//! The node's Raft vote is not part of the tombstone: it stays in the log store.
+//! could form a quorum of the old membership and overwrite committed entries. The tombstone keeps the last
+//! log id, so that the node can refuse such a vote. The node's Raft vote is not part of the tombstone: it
+//! stays in the log store.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -22,10 +23,10 @@ const MAGIC: [u8; 8] = *b"FLASHTOM";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tombstone {
-    /// The newest log entry that any of this node's deleted replicas of the shard had.
+    /// The newest log entry that this node had for the shard before deleting it, across all deletions.
     pub last_log_id: Option<LogId>,
-    /// Log index of a committed membership that excludes this node, and that follows the node's last
-    /// acknowledgement of an entry.
+    /// The log index of a committed membership entry that excludes this node. That entry comes after the
+    /// node's last acknowledgement of an entry.
     pub removal_index: u64,
     /// Whether the shard's data on disk belongs to a replica that was opened after the deletion. If not, the
     /// data is left over from the deleted replica and must be removed.
@@ -39,13 +40,13 @@ impl Tombstone {
     }
 
     /// Returns whether the membership entry `log_id` is newer than this node's removal. A reopened replica
-    /// replays older memberships too, and must neither start an election nor serve just because an older
-    /// membership lists it.
+    /// also replays older membership entries, which may list this node. Those entries must not make the
+    /// replica start an election or serve requests.
     pub fn precedes_membership(&self, log_id: Option<LogId>) -> bool {
         log_id > self.last_log_id && log_id.is_some_and(|log_id| log_id.index > self.removal_index)
     }
 
-    /// Returns whether the entry at `index` was deleted on purpose.
+    /// Returns whether the log entry at `index` was deleted with the replica, rather than lost.
     pub fn covers_index(&self, index: u64) -> bool {
         self.last_log_id.is_some_and(|last| index <= last.index)
     }
@@ -72,7 +73,8 @@ impl TombstoneStore {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BTreeMap::new()),
             names => names?,
         };
-        // The previous process may have exited between a rename and its sync.
+        // The previous process may have exited after renaming a file into place but before syncing the
+        // directory.
         self.disk.sync_dir(&self.dir)?;
         let mut tombstones = BTreeMap::new();
         for shard in names.iter().filter_map(|name| name.parse().ok()).map(ShardId) {
@@ -109,7 +111,7 @@ mod tests {
     use crate::disk::SimDisk;
     use crate::types::LeaderId;
 
-    /// Later releases must read these bytes.
+    /// A tombstone file in version 1 of the format. Later releases must still be able to read it.
     const FORMAT_1_FILE_CONTENTS: &[u8] =
         b"FLASHTOM\x46\x9d\xc4\x5d\x01\x01\x04\x02\xfb\x2c\x01\xfb\x2d\x01\x01";
 

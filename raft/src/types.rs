@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 
-/// Node id, tied to the node's data: a wiped node must rejoin under a new id.
+/// A node's id. A node whose data was wiped must rejoin the cluster under a new id.
 pub type NodeId = u64;
 
 openraft::declare_raft_types!(
@@ -36,7 +36,8 @@ pub type SnapshotMeta = openraft::alias::SnapshotMetaOf<RaftTypes>;
 pub struct Payload {
     /// The encoded value.
     pub bytes: Bytes,
-    /// The value itself, available on the proposer while the entry is in flight.
+    /// The value before encoding. It is available only on the node that proposed the entry, and only while
+    /// the entry is in flight.
     decoded: Weak<dyn Any + Send + Sync>,
 }
 
@@ -46,7 +47,8 @@ impl Payload {
         Payload { bytes, decoded: Arc::<T>::downgrade(value) }
     }
 
-    /// Returns the value if this node proposed it and still holds it, which saves decoding the bytes.
+    /// Returns the original value if this node proposed it and still holds it. The caller then does not need
+    /// to decode `bytes`.
     pub fn decoded<T: Any + Send + Sync>(&self) -> Option<Arc<T>> {
         self.decoded.upgrade()?.downcast().ok()
     }

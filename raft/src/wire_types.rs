@@ -1,8 +1,8 @@
 //! Stable copies of openraft's types for storage and peer messages, so that an openraft upgrade cannot change
 //! either format.
 //!
-//! Write-ahead log records are encoded manually instead (`log/record.rs`): their fields have fixed widths,
-//! and each record has its own header.
+//! Write-ahead log records do not use these encodings. They need fixed-width fields and their own headers, so
+//! `log/record.rs` encodes them manually.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -70,7 +70,7 @@ impl From<Vote> for types::Vote {
 /// openraft's membership type with this crate's type parameters.
 pub(crate) type RaftMembership = openraft::Membership<NodeId, BasicNode>;
 
-/// The voters of a group and the addresses of all members.
+/// The voters of a Raft group and the addresses of all members.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Membership {
     /// One set, or two during joint consensus.
@@ -79,8 +79,8 @@ pub(crate) struct Membership {
     addresses: BTreeMap<NodeId, String>,
 }
 
-/// A membership that decodes but is inconsistent. It is not the result of a torn write, and this software
-/// never produces such a membership.
+/// The error for a membership that decodes but is inconsistent. Neither a torn write nor this software
+/// produces such a membership.
 #[derive(Debug, thiserror::Error)]
 #[error("invalid membership: {0}")]
 pub(crate) struct InvalidMembership(String);

@@ -337,7 +337,8 @@ fn written_snapshot_matches_format_1_sample() {
     assert_eq!(disk.contents(&current_path()), fs::read(sample_path()).unwrap());
 }
 
-/// Run manually for a new format, after incrementing the format version and updating the sample's file name.
+/// Writes the golden snapshot file. Run it manually for a new format, after incrementing the format version
+/// and updating the file name in `sample_path`.
 #[test]
 #[ignore = "writes a sample into the source tree"]
 fn write_sample() {

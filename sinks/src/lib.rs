@@ -1,4 +1,5 @@
-//! Destinations for events other than webhooks. Retries, cursors and metrics are in `node::delivery`.
+//! Writes flashsale's events to Kafka or PostgreSQL. The `node::delivery` module handles retries and metrics,
+//! and tracks which events have been delivered.
 
 pub mod kafka;
 pub mod postgres;

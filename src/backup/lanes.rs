@@ -1,5 +1,5 @@
-//! Checks that a backup's snapshots form a consistent cut. A product's stock can be split over several shards
-//! (lanes), and their snapshots must agree on the stock moved between them.
+//! Checks that a backup's shard snapshots are consistent with each other. A product's stock can be split into
+//! lanes, one per shard. The snapshots must agree on the units that were transferred between lanes.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +8,8 @@ use node::restore::VerifiedSnapshot;
 
 use super::Error;
 
-/// Fails if restoring `snapshots` would duplicate or lose a unit, or leave a lane with newer product settings
-/// than lane 0.
+/// Fails if restoring `snapshots` would duplicate or lose a unit. Also fails if a lane has newer product
+/// settings than lane 0, from which the other lanes copy their settings.
 pub(crate) fn check_lanes_consistent<'a>(
     snapshots: impl IntoIterator<Item = &'a VerifiedSnapshot>,
 ) -> Result<(), Error> {

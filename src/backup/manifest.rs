@@ -1,6 +1,7 @@
 //! The backup manifest. It is written last, so its presence means that the backup is complete.
 //!
-//! For each shard, it lists a snapshot, journal files (events) and archive files (old orders).
+//! For each shard, the manifest lists a snapshot, the journal files (which store the shard's events) and the
+//! archive files (which store old orders).
 
 use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
@@ -15,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::{Error, lanes, owner_only};
 
 const FILE_NAME: &str = "manifest.json";
-/// The format of a backup that has only snapshots. Releases without a journal can restore it.
+/// The format of a backup that has only snapshots. Releases that predate journal files can restore it.
 const SNAPSHOTS_ONLY_FORMAT: u32 = 1;
 /// The format that adds journal and archive files.
 const JOURNAL_AND_ARCHIVE_FORMAT: u32 = 2;
@@ -25,7 +26,7 @@ const JOURNAL_AND_ARCHIVE_FORMAT: u32 = 2;
 pub(crate) struct Manifest {
     pub(crate) format: u32,
     pub(crate) cluster: String,
-    /// The time at which the backup finished, by the clock of the machine that ran the command.
+    /// The time at which the backup finished, by the clock of the machine that took the backup.
     pub(crate) taken_at: String,
     /// The flashsale version that took the backup.
     pub(crate) version: String,
@@ -42,7 +43,7 @@ pub(crate) struct ManifestNode {
     pub(crate) http: String,
 }
 
-/// A shard's snapshot file, and the files that belong to it.
+/// A shard's snapshot file, journal files and archive files.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ManifestShard {
     pub(crate) file: String,
@@ -51,8 +52,8 @@ pub(crate) struct ManifestShard {
     pub(crate) crc32c: u32,
     /// The last log index included in the snapshot.
     pub(crate) log_index: u64,
-    /// The journal up to the snapshot's last event. Empty lists are not serialized, so that the checksum of a
-    /// format 1 manifest stays the same.
+    /// The journal files up to the snapshot's last event. An empty list is not serialized, so that a manifest
+    /// in `SNAPSHOTS_ONLY_FORMAT` keeps the checksum that older releases compute.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     journal: Vec<HistoryFile>,
     /// The archive files that the snapshot lists.
@@ -63,14 +64,15 @@ pub(crate) struct ManifestShard {
 /// A journal or archive file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct HistoryFile {
-    /// The path within the backup, and within a data directory.
+    /// The file's relative path, which is the same in the backup and in a node's data directory.
     file: PathBuf,
     bytes: u64,
     crc32c: u32,
 }
 
 impl ManifestShard {
-    /// Lists the downloaded files of `shard` in `dir`, and makes them private. Performs blocking I/O.
+    /// Lists the downloaded files of `shard` in `dir`, and restricts its journal and archive files to their
+    /// owner. Performs blocking I/O.
     pub(crate) fn from_dir(
         dir: &Path,
         shard: u16,
@@ -104,7 +106,8 @@ impl ManifestShard {
         self.journal.iter().chain(&self.archive)
     }
 
-    /// Verifies the files of `shard` in `dir`, and that none of the snapshot's archive files is left out.
+    /// Verifies the files of `shard` in `dir`. Also checks that the manifest lists every archive file that
+    /// the snapshot refers to.
     fn verify(&self, dir: &Path, shard: u16) -> Result<VerifiedSnapshot, Error> {
         let path = dir.join(shard_file_name(shard));
         let snapshot = restore::verify_snapshot(&path, ShardId(shard))?;
@@ -160,8 +163,8 @@ impl Manifest {
         Manifest { format, cluster, taken_at, version, nodes, shards }
     }
 
-    /// Syncs the snapshots, then writes the manifest to `dir` atomically and durably. The other files are
-    /// synced as they are written.
+    /// Syncs the snapshot files to disk, then writes the manifest to `dir` atomically and durably. The
+    /// journal and archive files were already synced when they were written.
     pub(crate) fn write(self, dir: &Path) -> Result<(), Error> {
         for shard in &self.shards {
             let path = dir.join(&shard.file);
@@ -199,7 +202,8 @@ impl Manifest {
         let contents: ManifestFile =
             serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
         let ManifestFile { manifest, crc32c } = contents;
-        // Checked first, because the checksum of a newer format covers fields that this version ignores.
+        // Check the format before the checksum. A newer format's checksum covers fields that this version
+        // ignores, so it would not match.
         if !(SNAPSHOTS_ONLY_FORMAT..=JOURNAL_AND_ARCHIVE_FORMAT).contains(&manifest.format) {
             return Err(invalid(format!(
                 "unsupported format {}; this version supports formats up to {JOURNAL_AND_ARCHIVE_FORMAT}",

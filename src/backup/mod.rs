@@ -1,5 +1,5 @@
-//! Backup and restore. A backup is a directory that holds a manifest and, for every shard, its snapshot, its
-//! journal (event files) and its archive (the orders of finished sales).
+//! Backup and restore. A backup is a directory with a manifest and the files of every shard: a snapshot, the
+//! event files and the archived orders of finished sales.
 
 mod error;
 pub(crate) mod lanes;

@@ -1,4 +1,4 @@
-//! Creates files and directories that only their owner can read. Backups contain buyer data.
+//! Creates backup files and directories that only their owner can read, because backups contain buyer data.
 
 use std::fs::{DirBuilder, File, Permissions};
 use std::io;

@@ -15,10 +15,11 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Creates the data directories of a new cluster from a backup.
 ///
-/// The new cluster needs a different name and the same number of shards. Each node gets the shards that it holds. Restore the
-/// same backup on each machine with `--node`, then start the nodes as usual. Writes acknowledged after the
-/// backup are lost, and overdue reservations expire immediately. In-flight payments resume with the same
-/// idempotency keys at the payment provider, so the old cluster must never run alongside the new one.
+/// The new cluster needs a different name and the same number of shards. Restore the same backup on each
+/// machine with `--node`, then start the nodes as usual. Each node's directory gets only the shards assigned
+/// to that node. Writes acknowledged after the backup are lost, and overdue reservations expire immediately.
+/// In-flight payments resume with the same idempotency keys at the payment provider, so the old cluster must
+/// never run alongside the new one.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// The backup directory.

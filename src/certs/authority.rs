@@ -150,7 +150,7 @@ fn validity_period(lifetime: Duration) -> (OffsetDateTime, OffsetDateTime) {
 /// Creates or replaces a file, so that a concurrent reader sees either the old or the new content.
 pub(super) fn write_atomically(path: &Path, text: &str, mode: u32) -> Result<(), Error> {
     let temp_path = &path.with_added_extension("unfinished");
-    // A leftover temporary file may have different permissions.
+    // Remove any leftover temporary file, because reusing it would keep its old permissions.
     if let Err(error) = fs::remove_file(temp_path)
         && error.kind() != ErrorKind::NotFound
     {

@@ -23,9 +23,9 @@ const LOOPBACK_NAMES: [&str; 2] = ["localhost", "127.0.0.1"];
 pub(crate) struct IssueRequest<'o> {
     pub(crate) cluster: &'o str,
     pub(crate) nodes: Vec<&'o NodeSection>,
-    /// Output paths.
+    /// The TLS settings, which determine where the files are written.
     pub(crate) tls: &'o TlsConfig,
-    /// Host names in addition to the nodes' own.
+    /// Host names to include in each node certificate, in addition to the node's own.
     pub(crate) extra_host_names: &'o [String],
     /// Validity period of a node certificate.
     pub(crate) lifetime: Duration,

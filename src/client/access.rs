@@ -43,16 +43,17 @@ pub(crate) enum Command {
     },
     /// Gives the units to the winners of a draw that anyone can verify.
     ///
-    /// If the group already has a draw with the same --closes-at and --draw-delay-seconds, its entries are kept
-    /// and omitted settings are reset. Other values start a new draw.
+    /// If the group already has a draw with the same --closes-at and --draw-delay-seconds, its entries are
+    /// kept and omitted settings are reset. Other values start a new draw.
     Draw {
         /// When entries close, in the same forms as --opens-at.
         #[arg(long, value_name = "TIME")]
         closes_at: String,
-        /// The time from closing to the beacon round that decides the draw, such as 300 or 5m; 5m if unset.
+        /// The time from closing until the public random value that decides the draw is published, such as
+        /// 300 or 5m; 5m if unset.
         #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
         draw_delay_seconds: Option<u64>,
-        /// How long a winner has to pay; the product's offer duration if unset.
+        /// How long a winner has to pay; if unset, as long as a buyer from the product's waitlist has.
         #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
         offer_seconds: Option<u64>,
         #[command(flatten)]
@@ -62,7 +63,7 @@ pub(crate) enum Command {
     },
 }
 
-/// A group on a cluster.
+/// The arguments that select a product group and the cluster to connect to.
 #[derive(Debug, clap::Args)]
 pub(crate) struct GroupArgs {
     /// The group: the part of its products' ids before the first dot.

@@ -27,12 +27,12 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for a download's whole body.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(3_600);
-/// Timeout for a download's response headers. A node may take up to two minutes to write the snapshot before
-/// it responds.
+/// Timeout for a download's response headers. It is long because, for a backup, a node may take up to two
+/// minutes to write a snapshot before it responds.
 const DOWNLOAD_START_TIMEOUT: Duration = Duration::from_secs(130);
 /// How long a download may stall before the next node is tried.
 const DOWNLOAD_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Delay after every node has failed, roughly the duration of an election.
+/// Delay before retrying after every node has failed. It is roughly the duration of a Raft election.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// The delays before each retry of a rate-limited request.
 const RATE_LIMIT_BACKOFF_MS: [u64; 8] = [250, 500, 1_000, 2_000, 4_000, 8_000, 16_000, 32_000];
@@ -113,7 +113,7 @@ impl ApiRequest {
     }
 }
 
-/// A request to one node that ended without a definite response: either no response, or status 503 or 504.
+/// A request to one node that got either no response, or status 503 or 504.
 struct NodeFailure {
     reason: String,
     kind: FailureKind,
@@ -160,8 +160,8 @@ impl ApiClient {
         Ok(endpoints)
     }
 
-    /// Tries each node until one gives a definite response, which is any status except 503 and 504. Retries
-    /// for up to `RETRY_TIMEOUT` if a node is reachable, because an election may be in progress.
+    /// Tries each node until one responds with a status other than 503 and 504. If none does but some node is
+    /// reachable, retries for up to `RETRY_TIMEOUT`, because a Raft election may be in progress.
     pub(crate) async fn call(&self, call: ApiRequest) -> Result<ApiResponse, Error> {
         let start = Instant::now();
         loop {
@@ -191,8 +191,8 @@ impl ApiClient {
         }
     }
 
-    /// Like [`ApiClient::call`], but also retries with backoff after status 429. Meant for commands that send many
-    /// requests.
+    /// Like [`ApiClient::call`], but also retries with backoff after status 429. Meant for CLI commands that
+    /// send many requests.
     pub(super) async fn call_with_backoff(&self, call: ApiRequest) -> Result<ApiResponse, Error> {
         for delay in RATE_LIMIT_BACKOFF_MS {
             match self.call(call.clone()).await {
@@ -305,7 +305,7 @@ impl ApiClient {
         if let Some(body) = &call.body {
             request = request.json(body);
         }
-        // URL parsing removes `.` and `..` segments, which would address another resource.
+        // Refuse `.` and `..` segments. URL parsing removes them, which would address another resource.
         if call.path.split('/').any(|segment| matches!(segment, "." | "..")) {
             return Err(Error::Usage(
                 "`.` and `..` cannot be used as ids in a URL; use another id".to_owned(),
@@ -343,7 +343,8 @@ fn parse_url(text: &str) -> Result<Uri, Error> {
     if url.authority().is_some_and(|authority| authority.as_str().contains('@')) {
         return Err(invalid("credentials in the URL are not supported"));
     }
-    // Commands append their own paths. A path here is most likely `/v1`, which would then appear twice.
+    // Refuse a path, because each request appends its own. A path here is most likely `/v1`, which would then
+    // appear twice.
     if url.path() != "/" || url.query().is_some() || text.contains('#') {
         return Err(invalid("a path, query or fragment after the port is not supported"));
     }

@@ -9,9 +9,10 @@ use crate::output;
 
 /// Audits the cluster's consistency; exits with status 1 on a violation.
 ///
-/// Every reachable replica recounts its stock against reservations and orders, and its orders against charges
-/// and refunds. Replicas are compared at a log index that all of them have applied. Open payment alarms are
-/// listed too: they are not violations, but need an operator's attention.
+/// Every reachable replica recounts its stock against reservations and orders, and its orders against
+/// payments and refunds. Replicas are compared at a log index that all of them have applied. The output also
+/// lists open payment alarms. An alarm is not a violation, but marks a payment that needs an operator's
+/// attention.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Audit only this product.
@@ -131,7 +132,8 @@ fn format_totals(totals: &CurrencyTotals) -> String {
     format!("{pending} to capture, {captured} captured, {refunded} refunded, {refunding} being refunded")
 }
 
-/// Formats the alarms that the report lists, followed by the number of alarms that it omits.
+/// Formats a table of `payments.open_alarms`. That list can be truncated, so the number of omitted alarms
+/// follows the table.
 fn format_alarms(payments: &PaymentAudit) -> Option<String> {
     let listed = &payments.open_alarms;
     let mut table = Table::new(["ALARM", "reservation", "product", "try", "payment"]);

@@ -1,4 +1,4 @@
-//! `flashsale backup`: downloads every shard and writes the manifest.
+//! `flashsale backup`: downloads every shard and writes a manifest that lists the files.
 
 mod download;
 mod shard;
@@ -15,11 +15,11 @@ use crate::output;
 
 /// Backs up a running cluster, for use with `flashsale restore`.
 ///
-/// Each shard is snapshotted at one committed log index and includes every write acknowledged before the
-/// backup started, with its retained events and archived orders. The shards that have lanes are captured
-/// together, so that no unit in a transfer is duplicated or lost. Sales continue during the backup. All files
-/// are verified and listed in a manifest, which is written last: a directory without one is incomplete. A
-/// backup contains buyer data, so protect it like the data directories.
+/// Each shard is snapshotted at one committed log index. It includes every write acknowledged before the
+/// backup started, and its retained events and archived orders. Shards that share a product's stock (lanes)
+/// are captured together, so that no unit moving between them is duplicated or lost. Sales continue during
+/// the backup. All files are verified and listed in a manifest, which is written last: a directory without
+/// one is incomplete. A backup contains buyer data, so protect it like the data directories.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// The output directory, which must be new or empty.
@@ -32,7 +32,8 @@ pub(crate) struct Args {
 pub(super) async fn run(args: Args) -> Result<(), Error> {
     let Args { out, target } = args;
     let reply = target.api_client()?.call(ApiRequest::get("/v1/cluster")).await?;
-    // Each download tries the nodes in order, so a node that hangs must not come first.
+    // Each download tries the nodes in order. Put the node that just responded first, because another may
+    // hang.
     let mut urls: Vec<String> = target.api_client_per_node()?.into_iter().map(|(url, _)| url).collect();
     urls.sort_by_key(|url| url.trim_end_matches('/') != reply.url.trim_end_matches('/'));
     let (api, status) = (target.api_client_for(&urls)?, reply.json::<ClusterStatus>()?);

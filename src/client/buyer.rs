@@ -11,9 +11,9 @@ use super::{ApiRequest, ConnectionArgs, Error};
 pub(crate) enum Command {
     /// Permanently removes a buyer's id and metadata from their reservations and orders, keeping the amounts.
     ///
-    /// It is refused while the buyer has an open hold or payment, or counts against a limit in a running sale.
-    /// It also succeeds for an unknown id, so check the id first with `order list --buyer`. If it fails, run
-    /// it again.
+    /// The command is refused while the buyer has an unpaid reservation or a payment in progress, or while
+    /// the buyer's purchases count against a limit in a running sale. It succeeds even for an unknown id, so
+    /// check the id first with `order list --buyer`. If the command fails, run it again.
     Erase {
         /// The buyer's id. Put `--` before an id that starts with a hyphen.
         id: String,
@@ -23,7 +23,8 @@ pub(crate) enum Command {
 }
 
 pub(super) async fn run(Command::Erase { id, target }: Command) -> Result<(), Error> {
-    // The id goes in the body, because a path cannot carry the ids `.` and `..`, and proxies log paths.
+    // Send the id in the body, not in the URL path. A path cannot carry the valid ids `.` and `..`, and
+    // proxies would log the id.
     let call = ApiRequest::post("/v1/buyers/erase", Some(json!({ "buyer_id": id })));
     target.call_and_print(call, |IgnoredAny| format!("buyer {id} is erased")).await
 }

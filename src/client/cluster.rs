@@ -17,7 +17,7 @@ use crate::output;
 /// How long `--check` waits for an election in a shard whose quorum is reachable.
 const ELECTION_WAIT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// How long `--check` waits for each node in total.
+/// The total time that `--check` waits for one node's status, including any election.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(8);
 const SINGLE_REPLICA_WARNING: &str = "each shard has one replica, so there is no failover; with three storage nodes, \
      run `flashsale cluster rebalance --replicas 3`";
@@ -25,7 +25,7 @@ const SINGLE_REPLICA_WARNING: &str = "each shard has one replica, so there is no
 /// Subcommands of `flashsale cluster`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Shows nodes, shards, leaders, replication progress and the change in progress.
+    /// Shows nodes, shards, leaders, replication progress and any membership change in progress.
     Status {
         /// Exit with status 1 unless every shard has a leader and a reachable quorum.
         #[arg(long)]
@@ -68,7 +68,7 @@ async fn check_health(target: &ConnectionArgs) -> Result<(), Error> {
 }
 
 /// Queries all nodes and prefers a status in which every shard has a leader, because an isolated node sees no
-/// leaders. Returns the status both raw and parsed.
+/// leaders. Returns the status as JSON text and in parsed form.
 async fn fetch_healthiest_status(target: &ConnectionArgs) -> Result<(String, ClusterStatus), Error> {
     let nodes = target.api_client_per_node()?;
     let mut views: FuturesUnordered<_> = nodes
@@ -88,7 +88,7 @@ async fn fetch_healthiest_status(target: &ConnectionArgs) -> Result<(String, Clu
     degraded.ok_or_else(|| last_error.unwrap_or(Error::NoResponse { reasons: failures.join("; ") }))
 }
 
-/// Returns one node's status, raw and parsed, after waiting for any election in progress.
+/// Returns one node's status as JSON text and in parsed form, after waiting for any election in progress.
 async fn fetch_node_status(api: &ApiClient) -> Result<(String, ClusterStatus), Error> {
     let deadline = Instant::now() + ELECTION_WAIT;
     loop {
@@ -144,7 +144,8 @@ fn format_status(cluster: ClusterStatus) -> String {
     sections.join("\n\n")
 }
 
-/// Returns a line for each unreachable node, and for each weakness of the placement.
+/// Returns a warning for each unreachable node, and for each problem with how replicas are spread over the
+/// nodes.
 pub(super) fn cluster_warnings(cluster: &ClusterStatus) -> Vec<String> {
     let unreachable = cluster.nodes.iter().filter(|node| !node.reachable);
     let mut lines = Vec::from_iter(unreachable.map(|node| unreachable_warning(cluster.answered_by, node)));

@@ -1,4 +1,5 @@
-//! `flashsale cluster add-node`, `remove-node` and `rebalance`: start a change and show its progress.
+//! The `flashsale cluster` subcommands `add-node`, `remove-node` and `rebalance`. Each starts a change of the
+//! cluster's nodes or replicas, and shows its progress.
 
 use std::time::{Duration, Instant};
 
@@ -39,8 +40,8 @@ pub(crate) struct AddNodeArgs {
 
 /// Moves a node's replicas to the other nodes and removes it; exits with status 1 if that does not complete.
 ///
-/// The node can be running or lost. If it is running, it exits at the end, so pass the URL of another node. Its
-/// id can never be reused. At least as many storage nodes must remain as each shard has replicas. Sales
+/// The node can be running or lost. If it is running, it exits at the end, so pass the URL of another node.
+/// Its id can never be reused. At least as many storage nodes must remain as each shard has replicas. Sales
 /// continue throughout.
 ///
 /// The cluster finishes the change even if this command or a node is interrupted. Run the same command again
@@ -69,7 +70,7 @@ pub(crate) struct RebalanceArgs {
 
 #[derive(Debug, clap::Args)]
 struct ChangeOptions {
-    /// Check the change and print its moves, without starting it.
+    /// Check the change and print which replicas would move, without starting it.
     #[arg(long)]
     dry_run: bool,
     /// How long to wait for the change: seconds, or a duration such as 10m.
@@ -105,7 +106,8 @@ pub(super) async fn rebalance(args: RebalanceArgs) -> Result<(), Error> {
     run_change(json!({ "type": "rebalance", "replicas": args.replicas }), args.options).await
 }
 
-/// Repeats the request until the change is done, printing progress to stderr.
+/// Starts the change that `body` describes, and prints its progress to stderr until it is done. Repeating the
+/// same request returns the progress, so this function polls by resending it.
 async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error> {
     let ChangeOptions { dry_run, within, target } = options;
     body["dry_run"] = dry_run.into();
@@ -130,7 +132,8 @@ async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error
             } else {
                 format!("done: {}", describe_change(&change))
             });
-            // After a removal, the responding node may be the one that is exiting.
+            // Skip the warnings after a node removal, because the responding node may be the one that is
+            // exiting.
             if change.node.is_none() {
                 print_warnings(&api).await;
             }
@@ -148,7 +151,8 @@ async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error
     }
 }
 
-/// Prints the warnings of `cluster status`, if it is available. The change has succeeded in any case.
+/// Prints the warnings that `flashsale cluster status` would show. A failure to fetch them is ignored,
+/// because the change has already succeeded.
 pub(super) async fn print_warnings(api: &ApiClient) {
     let reply = tokio::time::timeout(STATUS_TIMEOUT, api.call(ApiRequest::get("/v1/cluster"))).await;
     if let Ok(Ok(status)) = reply.map(|reply| reply?.json::<ClusterStatus>()) {
@@ -194,8 +198,8 @@ fn format_ids(ids: &[u64]) -> String {
     ids.iter().map(u64::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// Formats progress as one line: the number of finished moves, and the stage of one unfinished move. Most
-/// moves wait for their turn, so an active move is preferred.
+/// Formats progress as one line: how many shards have moved, and the stage of one shard that has not. Most
+/// shards are only waiting for their turn, so the line shows one that is moving, if possible.
 pub(super) fn format_progress(change: &ClusterChange) -> String {
     let unfinished = || change.moves.iter().filter(|shard_move| shard_move.stage != "done");
     let summary = match change.moves.len() {

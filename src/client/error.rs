@@ -1,4 +1,4 @@
-//! Admin client errors.
+//! Errors of the CLI commands that administer a running cluster.
 
 use std::path::PathBuf;
 

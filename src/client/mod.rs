@@ -37,10 +37,10 @@ pub(crate) enum Command {
     /// Imports, creates, updates, shows and pauses products.
     #[command(subcommand)]
     Product(Box<product::Command>),
-    /// Shows or sets how buyers get a group's units: directly, through a queue or by a draw.
+    /// Shows or sets how buyers get a product group's units: directly, through a queue or by a lottery draw.
     #[command(subcommand)]
     Access(access::Command),
-    /// Shows, adjusts and pauses a group's queue, and admits or removes buyers.
+    /// Shows, adjusts and pauses a product group's waiting queue, and admits or removes buyers.
     #[command(subcommand)]
     Queue(access::queue::Command),
     /// Clears a product's waitlist.
@@ -52,10 +52,10 @@ pub(crate) enum Command {
     /// Erases a buyer's data.
     #[command(subcommand)]
     Buyer(buyer::Command),
-    /// Shows the status of webhooks and sinks, and replays events to them.
+    /// Shows the status of webhooks and sinks (PostgreSQL or Kafka), and replays events to them.
     #[command(subcommand)]
     Sink(sink::Command),
-    // A doc comment on these variants would replace the help text of their `Args` types.
+    // The next three variants have no doc comment, because it would replace the help text of their `Args`.
     Audit(audit::Args),
     Reconcile(reconcile::Args),
     Backup(backup::Args),
@@ -82,8 +82,8 @@ pub(crate) fn run(command: Command) -> Result<(), Error> {
     })
 }
 
-/// Runs a `flashsale draw` subcommand that calls a cluster. It is separate from [`run`], because
-/// `flashsale draw` also has a subcommand that needs no cluster.
+/// Runs a `flashsale draw` (lottery) subcommand that calls a cluster. These subcommands are not part of
+/// [`Command`], because `flashsale draw` also has a subcommand that needs no cluster.
 pub(crate) fn run_draw(command: DrawCommand) -> Result<(), Error> {
     block_on(access::draw::run(command))
 }

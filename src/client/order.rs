@@ -40,8 +40,8 @@ pub(crate) enum Command {
         target: ConnectionArgs,
     },
     Export(export::Args),
-    /// Refunds an order through the payment provider, or records the shop's own refund if it was paid
-    /// elsewhere.
+    /// Refunds an order through the payment provider. If the order was paid elsewhere, only records the
+    /// refund.
     Refund {
         /// The order's id.
         id: String,
@@ -66,8 +66,9 @@ pub(crate) enum Command {
     },
     /// Makes the cluster read an order's captured amount, refunds and disputes from the payment provider.
     ///
-    /// The cluster does this by itself for the provider's events of the last 30 days. Use this command for an older
-    /// change, or for a difference that `reconcile` reports. It returns before the order is updated.
+    /// The cluster does this by itself when the provider reports a change from the last 30 days. Use this
+    /// command for an older change, or for a difference that `reconcile` reports. The command returns before
+    /// the order is updated.
     Sync {
         /// The order's id.
         id: String,
@@ -173,7 +174,7 @@ async fn show(id: &str, target: &ConnectionArgs) -> Result<(), Error> {
     let mut json = reply.body.clone();
     let order = reply.json()?;
     let (refunds, refunds_json) = match list_refunds(&api, id).await {
-        // Older servers can create refunds at this path, but not list them.
+        // Older servers cannot list refunds and respond with 405. Then show the order without its refunds.
         Err(Error::Refused { status: 405, .. }) => None,
         result => Some(result?),
     }

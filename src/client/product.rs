@@ -21,15 +21,17 @@ use super::{ApiRequest, ConnectionArgs, Error};
 pub(crate) enum Command {
     /// Creates and updates products from a shop's export or a spreadsheet.
     ///
-    /// Reads Shopify, WooCommerce and Vendure exports, and sheets with the columns sku, name, price (in major units, such as
-    /// 19.99) and stock. All rows are validated before anything is written. Importing again changes only what the file has,
-    /// and finishes an interrupted import. See docs/catalog.md.
+    /// Reads Shopify, WooCommerce and Vendure exports, and sheets with the columns sku, name, price (in major
+    /// units, such as 19.99) and stock. All rows are validated before anything is written. Importing again
+    /// changes only the fields that the file contains, and finishes an interrupted import. See
+    /// docs/catalog.md.
     Import(import::Args),
     /// Creates or replaces a product, and prints what changed.
     ///
-    /// Omitted fields are reset, except the SKU, description, image, metadata, --buyer-can-edit, --require-charges,
-    /// --waitlist and --offer-seconds: without --opens-at, a scheduled sale opens immediately. Use `update` to change
-    /// single fields, and `adjust` to change the stock.
+    /// Omitted fields are reset. For example, without --opens-at, a scheduled sale opens immediately. These
+    /// fields are kept if omitted: the SKU, description, image, metadata, --buyer-can-edit,
+    /// --require-charges, --waitlist and --offer-seconds. Use `update` to change single fields, and `adjust`
+    /// to change the stock.
     Put(PutArgs),
     /// Changes only the given fields of a product, atomically. Use `adjust` to change the stock.
     Update(UpdateArgs),
@@ -38,7 +40,7 @@ pub(crate) enum Command {
         /// Only products with exactly this SKU.
         #[arg(long)]
         sku: Option<String>,
-        /// Only products of this group.
+        /// Only products of this group (the part of an id before the first dot).
         #[arg(long)]
         group: Option<String>,
         /// Page size, from 1 to 100.
@@ -129,8 +131,8 @@ struct GroupChangeCounts {
 }
 
 impl ProductOrGroupArgs {
-    /// Posts to `action`, such as `/pause`, under the path of the group or product. A single product has no
-    /// `/schedule` route, so its `body` is sent with PATCH instead.
+    /// Posts to `action`, such as `/pause`, under the path of the group or product. Only `/schedule` has a
+    /// `body`. That route exists only for groups, so a single product gets the `body` with PATCH instead.
     async fn send(self, action: &str, body: Option<Value>) -> Result<(), Error> {
         let ProductOrGroupArgs { precondition, target, .. } = self;
         let id = self.id.unwrap_or_default();

@@ -18,15 +18,15 @@ use super::{ConnectionArgs, Error};
 use crate::config::Config;
 use crate::outbound;
 
-/// Maximum time from the creation of a payment to the creation of its order: the longest reservation that can
-/// be paid through the provider (one day), plus a margin.
+/// How long before `--since` to start reading, because a payment is created before its order. The gap is at
+/// most one day, the longest reservation that can be paid through the provider. The second day is a margin.
 const LOOKBACK_SECS: u64 = 2 * 86_400;
 
 /// Compares orders with the payment provider's ledger; exits with status 1 if they differ.
 ///
 /// Requires access to the configuration's secrets, and a token with the viewer role in FLASHSALE_TOKEN. The
 /// ledger is read sequentially through the provider's API, 100 payments per call, within the configured rate
-/// limits. The nodes do not account for these calls, which add to their load on the same accounts.
+/// limits. The nodes use the same provider accounts, and do not count these calls against their own limits.
 ///
 /// Each mismatch is rechecked on both sides. Payments and refunds in progress are not reported. Exits with
 /// status 0 if both sides match, 1 if they differ or cannot be read, and 2 if the configuration or an option
@@ -86,8 +86,8 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     }
 }
 
-/// Fetches the currencies of payments that have no order. Stops at the first failed call, and the report then
-/// shows the remaining amounts in minor units.
+/// Adds the currencies of payments that have no order to `currencies`, by asking the provider. Stops at the
+/// first failed call. Amounts whose currency stays unknown are printed in minor units.
 async fn add_currencies(
     provider: &Provider,
     differences: &[Difference],

@@ -42,7 +42,7 @@ pub(super) fn parse_duration(text: &str) -> Result<Duration, humantime::Duration
     text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text))
 }
 
-/// Drives the replacement to completion, printing progress to stderr.
+/// Repeats the replacement request until the replacement is complete, and prints progress to stderr.
 pub(super) async fn run(args: Args) -> Result<(), Error> {
     let Args { old, new, peer, within, target } = args;
     let api = target.api_client()?;

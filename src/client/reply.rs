@@ -1,4 +1,4 @@
-//! Buffered HTTP responses.
+//! The HTTP responses that the CLI receives from a node, read fully into memory.
 
 use http::Uri;
 use reqwest::Response;
@@ -16,7 +16,6 @@ pub(crate) struct ApiResponse {
     pub(crate) status: u16,
     /// The parsed body, or null if it is empty or not JSON.
     pub(super) body: Value,
-    /// The raw body.
     pub(super) raw_body: String,
 }
 
@@ -55,7 +54,7 @@ impl ApiResponse {
             .map_err(|error| Error::InvalidResponse { url, reason: error.to_string() })
     }
 
-    /// Returns the status, problem code and detail, such as `503 unavailable: this node is shutting down`.
+    /// Returns the status, error code and detail, such as `503 unavailable: this node is shutting down`.
     pub(super) fn summary(&self) -> String {
         let code = self.body.get("code").and_then(Value::as_str).unwrap_or("no code");
         match self.body.get("detail").and_then(Value::as_str) {

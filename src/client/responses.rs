@@ -23,7 +23,7 @@ pub(crate) struct Order {
     pub(crate) amount: u64,
     pub(crate) currency: String,
     pub(crate) status: String,
-    /// The capture status.
+    /// The status of capturing the payment.
     pub(crate) capture: String,
     /// The amount captured, which is less than `amount` after a partial capture. Older servers omit it.
     pub(crate) captured_amount: Option<u64>,
@@ -53,7 +53,7 @@ pub(crate) struct ClusterStatus {
     pub(crate) answered_by: u64,
     pub(crate) nodes: Vec<NodeStatus>,
     pub(crate) shards: Vec<ShardStatus>,
-    /// The change in progress.
+    /// The change of nodes or replicas that is in progress, if any.
     pub(crate) change: Option<ClusterChange>,
 }
 
@@ -87,7 +87,7 @@ pub(crate) struct ShardMember {
     pub(crate) role: String,
 }
 
-/// A change of the cluster's nodes or of the assignment of replicas to nodes, and its progress.
+/// The progress of an operation that adds or removes nodes, or reassigns replicas to nodes.
 #[derive(Debug, Deserialize)]
 pub(crate) struct ClusterChange {
     /// The nodes being added.
@@ -106,7 +106,7 @@ pub(crate) struct NewNode {
     pub(crate) id: u64,
 }
 
-/// One shard's voters before and after a change, and its progress.
+/// The progress of moving one shard's replicas. `from` and `to` are its Raft voters before and after.
 #[derive(Debug, Deserialize)]
 pub(crate) struct ShardMove {
     pub(crate) shard: u16,
@@ -147,13 +147,14 @@ pub(crate) struct ReplicaStatus {
 pub(crate) struct AuditReport {
     pub(crate) ok: bool,
     pub(crate) violations: Vec<String>,
+    /// The nodes whose replicas were all audited.
     pub(crate) reached: Vec<u64>,
     pub(crate) not_reached: Vec<u64>,
     pub(crate) products: Vec<ProductAudit>,
     pub(crate) payments: PaymentAudit,
 }
 
-/// A product's counts on one replica.
+/// A product's stock, order and payment counts on one replica.
 #[derive(Debug, Deserialize)]
 pub(crate) struct ProductAudit {
     pub(crate) product_id: String,
@@ -178,6 +179,7 @@ pub(crate) struct PaymentAudit {
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct PaymentCounts {
     pub(crate) orders: CaptureStatusCounts,
+    /// The number of reservations with a payment in progress.
     pub(crate) paying: u64,
     pub(crate) refunds: OpenRefundCounts,
     /// Captured and refunded amounts for each currency.
@@ -213,12 +215,12 @@ pub(crate) struct CurrencyTotals {
 /// Counts of open alarms by kind. An alarm marks a payment that needs an operator's attention.
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct AlarmCounts {
-    /// Payments whose units were released before their cancellation was confirmed.
+    /// Payments whose reserved stock was released before the provider confirmed their cancellation.
     pub(crate) unsettled: u64,
     /// Payments that were captured without an order and are being refunded.
     pub(crate) compensating: u64,
     pub(crate) capture_failed: u64,
-    /// Orders whose units were put back on sale by a refund that the bank later returned.
+    /// Orders whose units went back on sale with a refund, after which the buyer's bank rejected the refund.
     pub(crate) refund_returned: u64,
     /// Orders with an open dispute. Older servers omit it.
     #[serde(default)]

@@ -1,4 +1,5 @@
-//! `flashsale sink`: the delivery status of webhooks and sinks, and replays.
+//! `flashsale sink` shows how far event delivery has progressed for each webhook and sink (a PostgreSQL
+//! database or Kafka cluster), and replays events to them.
 
 use std::time::Duration;
 
@@ -22,15 +23,15 @@ pub(crate) enum Command {
     },
     /// Moves a webhook's or sink's delivery position, to deliver events again or to skip them.
     ///
-    /// Only `--from now` skips undelivered events. With `--from oldest`, a PostgreSQL sink is filled again
-    /// from the current state.
+    /// Only `--from now` skips undelivered events. With `--from oldest`, a PostgreSQL sink is refilled from
+    /// the cluster's current data.
     Replay {
         /// The name of the webhook or sink.
         name: String,
         /// The first event to deliver: `oldest`, `now`, a time, or an age such as `2h-ago`.
         #[arg(long, value_name = "POSITION")]
         from: String,
-        /// The time zone of a time without an offset, such as Europe/Berlin.
+        /// The time zone, such as Europe/Berlin, to use if `--from` is a time without an offset.
         #[arg(long, value_name = "ZONE", value_parser = catalog::time::parse_zone)]
         timezone: Option<TimeZone>,
         #[command(flatten)]
@@ -68,7 +69,7 @@ fn parse_replay_position(text: &str, zone: Option<&TimeZone>, now: Timestamp) ->
         return Ok(text.to_ascii_lowercase());
     }
     let age = text.strip_suffix("ago").unwrap_or(text).trim_end_matches([' ', '-']);
-    // The parser accepts a bare 0, which could mean either the oldest event or now.
+    // `humantime` accepts a bare 0. Reject it, because a user could mean either the oldest event or now.
     let time = match humantime::parse_duration(age).ok().filter(|_| age != "0") {
         Some(age) => now.checked_sub(age).and_then(|time| Timestamp::from_second(time.as_second())).unwrap_or(Timestamp::UNIX_EPOCH),
         None => catalog::time::parse(text, zone).map_err(|error| match error {

@@ -46,7 +46,7 @@ pub(super) fn render_labeled_values(rows: impl Iterator<Item = (&'static str, St
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// Appends the `--after` hint for the next page, if there is one.
+/// If there is a next page, appends a line with the `--after CURSOR` flag that fetches it.
 pub(super) fn with_next_page_hint(table: String, cursor: Option<String>) -> String {
     match cursor {
         Some(cursor) => format!("{table}\nmore: --after {cursor}"),

@@ -1,4 +1,4 @@
-//! The `--url`, `--ca` and `--json` flags, and the API token.
+//! The admin commands' `--url`, `--ca` and `--json` flags, and the API client that is built from them.
 
 use std::path::PathBuf;
 
@@ -32,7 +32,7 @@ impl ConnectionArgs {
         self.api_client_for(&self.urls)
     }
 
-    /// Returns a client for `urls`, with the same token and CA.
+    /// Like `api_client`, but connects to `urls` instead of the nodes given by `--url`.
     pub(crate) fn api_client_for(&self, urls: &[String]) -> Result<ApiClient, Error> {
         ApiClient::new(&split_urls(urls), ConnectionArgs::token_from_env()?, self.ca.as_deref())
     }

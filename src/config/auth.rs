@@ -1,4 +1,4 @@
-//! The `[auth]` and `[cors]` sections.
+//! Reads the `[auth]` and `[cors]` sections of the configuration file.
 
 use serde::Deserialize;
 

@@ -38,12 +38,12 @@ pub(crate) struct ConfigReport {
 #[derive(Debug, Serialize)]
 struct SettingRow {
     key: String,
-    /// Null if unset and not derivable. Secrets are masked.
+    /// Null if the setting is unset and has no default. Secrets are masked.
     value: Json,
     /// The value as printed in the table.
     #[serde(skip)]
     display_value: String,
-    /// `path:line`, an environment variable name or `default`.
+    /// Where the value was set: `path:line`, the name of an environment variable, or `default`.
     from: String,
     /// `node` if nodes may differ in this setting, `cluster` if they must agree.
     scope: &'static str,
@@ -77,7 +77,8 @@ pub(crate) fn build_report(path: &Path, node: Option<u64>) -> Result<ConfigRepor
     Ok(ConfigReport { ok: true, path: path.display().to_string(), warnings, settings: rows, certificates })
 }
 
-/// Returns the row of `setting`. In a repeated section such as `[[node]]`, `item` is the name or id.
+/// Returns the row of `setting`. If the setting is in a repeated section such as `[[node]]`, `item` is that
+/// section's name or id.
 fn build_row(setting: &SettingSpec, item: &str, config: &Config, settings: &RawSettings) -> SettingRow {
     let key = setting.key.replace('*', item);
     let (value, from) = match settings.entries.get(&key) {
@@ -101,8 +102,7 @@ fn build_row(setting: &SettingSpec, item: &str, config: &Config, settings: &RawS
     SettingRow { key, value, display_value, from, scope, takes: setting.accepted_values }
 }
 
-/// Returns the default of a setting whose default depends on other settings. In a repeated section, `item` is
-/// the name or id.
+/// Computes the default of a setting from other settings. `item` is as in [`build_row`].
 fn derived_value(setting: &SettingSpec, item: &str, config: &Config) -> Option<Json> {
     let node = || config.node(item.parse().ok()?).ok();
     Some(match setting.key {

@@ -1,4 +1,5 @@
-//! Functions for `deserialize_with` that parse and check values. Const parameters are inclusive bounds.
+//! Functions for serde's `deserialize_with` that parse and validate configuration values. The `MIN` and `MAX`
+//! const parameters are inclusive bounds.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -9,8 +10,8 @@ use ipnet::IpNet;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 
-/// Deserializes a raw value and converts it. The error is generic; `config::schema` describes the accepted
-/// values.
+/// Deserializes a raw value and converts it. A failure says only "invalid value", because `config::schema`
+/// supplies the description of the accepted values that the user sees.
 pub(super) fn deserialize_and_convert<'de, D: Deserializer<'de>, Raw: Deserialize<'de>, T>(
     input: D,
     convert: impl FnOnce(Raw) -> Option<T>,
@@ -35,8 +36,8 @@ pub(super) fn duration<'de, D: Deserializer<'de>, const MIN_MS: u64, const MAX_M
     })
 }
 
-/// Parses a size like "10GiB" or "1.5 GB" into bytes. A bare K, M, G or T is binary, as in systemd and
-/// Docker.
+/// Parses a size like "10GiB" or "1.5 GB" into bytes. A bare K, M, G or T means a power of 1,024, as in
+/// systemd and Docker.
 pub(super) fn parse_size(text: &str) -> Option<u64> {
     let text = text.trim().to_ascii_lowercase();
     let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
@@ -59,8 +60,8 @@ pub(super) fn parse_size(text: &str) -> Option<u64> {
     u64::try_from(u128::from(digits) * unit_bytes / scale).ok()
 }
 
-/// Deserializes the name of a webhook or sink. The length limit leaves room for the prefix that is added to
-/// form the name of its event consumer.
+/// Deserializes the name of a webhook or event sink. The server later adds a prefix to this name, so the
+/// length limit leaves room for the prefix.
 pub(super) fn consumer_name<'de, D: Deserializer<'de>>(input: D) -> Result<String, D::Error> {
     deserialize_and_convert(input, |name: String| (name.len() <= 48).then_some(name))
 }

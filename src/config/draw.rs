@@ -1,5 +1,5 @@
-//! The `[draw]` section: the public randomness beacon (a drand chain) that decides draws (lotteries), and the
-//! relays that serve its signatures.
+//! The `[draw]` configuration section. It names the public randomness beacon (a drand chain) that decides
+//! lottery draws, and the relay servers from which nodes fetch the beacon's signatures.
 
 use draw::BeaconChain;
 use http::Uri;
@@ -47,9 +47,9 @@ fn read_chain(settings: &RawSettings) -> Result<BeaconChain, Error> {
     BeaconChain::from_info_json(json.as_bytes()).map_err(|error| reject(error.to_string()))
 }
 
-/// Parses a relay's URL. Plain HTTP is allowed to any host, because every signature is verified.
+/// Parses a relay's URL. Plain HTTP is allowed, because nodes verify every signature that a relay returns.
 fn parse_relay_url(text: &str) -> Option<Uri> {
-    // The HTTP client's parser is stricter, for example about ports.
+    // Parse with `reqwest` first, because it sends the requests and is stricter than `Uri`, as with ports.
     let url: Uri = reqwest::Url::parse(text).ok()?.as_str().parse().ok()?;
     let is_valid = matches!(url.scheme_str()?, "http" | "https") && !text.contains(['?', '#']);
     (is_valid && !has_credentials(&url)).then_some(url)

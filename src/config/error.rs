@@ -3,12 +3,12 @@
 use std::fmt;
 use std::path::PathBuf;
 
-/// Source of a value, for error messages and `config check`.
+/// Where a setting's value came from. Error messages and `flashsale config check` show it.
 #[derive(Clone, Debug)]
 pub(crate) enum SettingOrigin {
-    /// A line of the file.
+    /// The path of the configuration file and a line number in it.
     FileLine(PathBuf, usize),
-    /// The key is missing from this file.
+    /// The setting is missing from the configuration file at this path.
     AbsentFromFile(PathBuf),
     EnvVar(String),
 }

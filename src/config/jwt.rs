@@ -1,4 +1,4 @@
-//! The `[auth.jwt]` section.
+//! Reads the `[auth.jwt]` section of the configuration, which says how to verify buyers' JSON Web Tokens.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -36,7 +36,6 @@ pub(crate) enum JwtKeySource {
 
 #[derive(Clone, Debug)]
 pub(crate) enum JwtKeyLocation {
-    /// URL of the keys.
     KeysUrl(Uri),
     /// URL of a discovery document, which contains the URL of the keys.
     DiscoveryUrl(Uri),
@@ -150,8 +149,8 @@ fn discovery_url<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Uri>, D::
     })
 }
 
-/// Parses a URL from which keys may be fetched. Anyone who can alter the response can sign tokens, so plain HTTP
-/// is allowed only on loopback.
+/// Parses a URL from which keys may be fetched. Anyone who can alter the response can substitute their own
+/// keys and forge tokens, so plain HTTP is allowed only on loopback.
 pub(crate) fn parse_key_url(text: &str) -> Option<Uri> {
     // Use the HTTP client's parser first, because it is stricter than `Uri`'s, for example about ports.
     let url: Uri = reqwest::Url::parse(text).ok()?.as_str().parse().ok()?;

@@ -1,4 +1,4 @@
-//! The `[limits]` section.
+//! The `[limits]` section of the configuration file.
 
 use std::time::Duration;
 
@@ -114,7 +114,8 @@ pub(super) fn read(settings: &RawSettings) -> Result<LimitsConfig, Error> {
     let section: LimitsConfig = settings.parse_section("limits")?;
     let idle_timeout = match settings.is_set("limits.idle_timeout") {
         true => settings.parse_value("limits.idle_timeout", duration::<_, 1_000, 7_200_000>)?,
-        // A configuration may have raised `client_timeout` to outlast a proxy's idle timeout.
+        // Default to at least `client_timeout`, because an operator may have raised that setting to keep idle
+        // connections open longer than a proxy does.
         false => section.client_timeout.max(ConnectionConfig::default().idle_timeout),
     };
     Ok(LimitsConfig {
@@ -148,8 +149,8 @@ fn threads<'de, D: Deserializer<'de>>(input: D) -> Result<usize, D::Error> {
     })
 }
 
-/// Deserializes the memory limit. The lower bound catches a number that was meant as MiB or GiB. With so low
-/// a limit, the node would refuse every reservation.
+/// Deserializes the memory limit in bytes. Nonzero values below 1 MiB are rejected, because they were
+/// probably meant as MiB or GiB. With so low a limit, the node would refuse every reservation.
 fn memory_bytes<'de, D: Deserializer<'de>>(input: D) -> Result<u64, D::Error> {
     deserialize_and_convert(input, |bytes: u64| {
         (bytes == 0 || (1 << 20..=1 << 50).contains(&bytes)).then_some(bytes)

@@ -52,9 +52,9 @@ impl Config {
         Ok(config)
     }
 
-    /// Returns this single-node configuration with the node's peer port open, so that nodes can be added
-    /// without a restart. The node can run without the port, so the caller reports an error only as a
-    /// warning.
+    /// Returns a copy of this single-node configuration in which the node listens for peers, so that nodes
+    /// can be added without a restart. A single node can run without that port, so an error from this method
+    /// causes only a warning.
     fn with_single_peer_port(&self, settings: &RawSettings) -> Result<Config, Error> {
         let (mut config, id) = (self.clone(), self.nodes[0].id);
         config.nodes[0].peer = Some(nodes::read_listener(settings, &format!("node.{id}.peer"))?);

@@ -1,8 +1,9 @@
-//! Cluster configuration: one file for all nodes, with per-setting overrides from the environment.
+//! The cluster's configuration. All nodes share one file, and environment variables can override each
+//! setting.
 //!
-//! [`schema`] lists all settings. [`sources`] flattens the file and the environment into [`settings`], from which
-//! serde deserializes each section. [`validate`] checks constraints across settings, and [`warnings`] reports
-//! valid but risky choices.
+//! [`schema`] lists all settings. [`sources`] merges the file and the environment into a flat map of keys and
+//! values, and [`settings`] deserializes each section from that map. [`validate`] checks constraints across
+//! settings, and [`warnings`] reports valid but risky choices.
 //!
 //! To add a setting, add a field to its section's struct and a row to the schema.
 

@@ -23,15 +23,15 @@ pub(crate) struct Config {
     pub(crate) cluster: ClusterSection,
     /// Sorted by id.
     pub(crate) nodes: Vec<NodeSection>,
-    /// In a single-node cluster, the validation error that keeps the node from opening its configured peer
-    /// port.
+    /// The reason why the configured peer port is invalid. It is set only in a single-node cluster, where the
+    /// node then runs without opening that port.
     pub(super) peer_port_error: Option<String>,
     pub(crate) tls: Option<TlsConfig>,
     pub(crate) storage: StorageConfig,
     pub(crate) auth: AuthConfig,
     /// Origins that may call a node from a browser.
     pub(crate) cors: gateway::Cors,
-    /// The hosted sale page, if enabled.
+    /// The sale page that flashsale hosts for buyers, if enabled.
     pub(crate) sale_page: Option<gateway::SalePageConfig>,
     pub(crate) limits: LimitsConfig,
     /// Trace export, if enabled.
@@ -45,7 +45,7 @@ pub(crate) struct Config {
     pub(crate) webhooks: Vec<WebhookConfig>,
     /// PostgreSQL databases and Kafka clusters that receive events.
     pub(crate) sinks: Vec<SinkConfig>,
-    /// Retention of the journal, the files that hold each shard's events.
+    /// Retention limits for the journal files, which store each shard's events.
     pub(crate) journal_retention: node::journal::JournalRetention,
     /// Time after which a finished sale's orders move from memory to archive files, or `None` if they never
     /// do.
@@ -64,11 +64,11 @@ pub(crate) struct Topology {
 /// Settings that must be identical on all nodes.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct ClusterSection {
-    /// Prevents a node from joining the wrong cluster.
+    /// The cluster's name, which prevents a node from joining the wrong cluster.
     #[serde(deserialize_with = "cluster_name")]
     pub(crate) name: String,
-    /// Number of Raft groups. Fixed at cluster creation, because a product's shard is a hash modulo this
-    /// number.
+    /// Number of shards, each of which is one Raft group. It cannot change after the cluster is created,
+    /// because products are assigned to shards by a hash modulo this number.
     #[serde(deserialize_with = "number::<_, _, 1, 4_096>")]
     pub(crate) shards: u16,
     /// Replicas of each shard in a new cluster. See [`Config::replicas`] for the default.
@@ -80,8 +80,8 @@ pub(crate) struct ClusterSection {
     pub(crate) election_timeout_min: Duration,
     #[serde(deserialize_with = "duration::<_, 20, 60_000>")]
     pub(crate) election_timeout_max: Duration,
-    /// Allows unauthenticated buyers, unencrypted peer traffic and plain HTTP to the payment provider on
-    /// non-loopback addresses.
+    /// Allows three things on non-loopback addresses: unauthenticated buyers, unencrypted peer traffic, and
+    /// plain HTTP to the payment provider.
     pub(crate) insecure: bool,
     /// Retains recent events for `GET /v1/events`.
     pub(crate) keep_events: bool,

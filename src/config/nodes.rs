@@ -1,4 +1,4 @@
-//! The `[[node]]` sections.
+//! Reads the `[[node]]` sections of the configuration file. Each section describes one node of the cluster.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -19,8 +19,8 @@ pub(crate) struct NodeSection {
     pub(crate) id: u64,
     pub(crate) attributes: NodeAttributes,
     pub(crate) http: ListenerConfig,
-    /// Listener for traffic between nodes. It is optional only in a single-node cluster, which needs it to
-    /// add nodes without a restart.
+    /// Listener for traffic between nodes. Only a single-node cluster may omit it. Such a cluster must then
+    /// be restarted with this listener before nodes can be added.
     pub(crate) peer: Option<ListenerConfig>,
     /// Separate listener for operator routes and metrics. If `None`, they are served on `http`.
     pub(crate) admin: Option<ListenerConfig>,
@@ -31,7 +31,7 @@ pub(crate) struct NodeSection {
 #[derive(Clone, Debug)]
 pub(crate) struct ListenerConfig {
     pub(crate) listen: SocketAddr,
-    /// `host:port`.
+    /// The `host:port` address at which clients or other nodes reach this listener.
     pub(crate) advertise: String,
 }
 
@@ -119,7 +119,8 @@ pub(super) fn read_listener(settings: &RawSettings, section: &str) -> Result<Lis
     }
 }
 
-/// Returns whether `text` is `host:port`, where the host is a name, an IPv4 address or a bracketed IPv6 address.
+/// Returns whether `text` is `host:port`, where the host is a name, an IPv4 address or a bracketed IPv6
+/// address.
 fn is_host_and_port(text: &str) -> bool {
     let Some((host, port)) = text.rsplit_once(':') else { return false };
     port.parse::<u16>().is_ok_and(|port| port > 0)

@@ -1,4 +1,4 @@
-//! The `[outbound]` and `[traces]` sections.
+//! The `[outbound]` and `[traces]` sections of the configuration file.
 
 use std::fmt;
 
@@ -13,8 +13,8 @@ use super::settings::RawSettings;
 /// Hosts that always bypass the proxy, because secrets may be sent to them over plain HTTP.
 const LOOPBACK_HOSTS: &str = "localhost,127.0.0.0/8,::1";
 
-/// Settings for calls to the payment provider, webhook endpoints, the identity provider, the CAPTCHA verifier
-/// and the relays of the randomness beacon (drand).
+/// Settings for outgoing HTTP calls. They apply to the payment provider, webhook endpoints, the identity
+/// provider, the CAPTCHA verifier and drand (the public source of randomness for lotteries).
 #[derive(Clone)]
 pub(crate) struct OutboundConfig {
     /// Do not log it: its `Debug` output includes the password.
@@ -35,7 +35,8 @@ struct OutboundSection {
 
 pub(super) fn read(settings: &RawSettings) -> Result<OutboundConfig, Error> {
     let OutboundSection { proxy, no_proxy } = settings.parse_section("outbound")?;
-    // reqwest accepts any entry, but an entry with a port or a `*.` prefix never matches.
+    // reqwest accepts any `no_proxy` entry, but an entry with a port or a `*.` prefix never matches a host.
+    // Reject such entries here.
     let is_domain = |entry: &str| is_host_name(entry) && entry.contains(char::is_alphabetic);
     if !no_proxy.iter().all(|entry| is_domain(entry) || parse_network(entry).is_some()) {
         return Err(settings.invalid_value_error("outbound.no_proxy"));
@@ -55,7 +56,7 @@ pub(super) fn read(settings: &RawSettings) -> Result<OutboundConfig, Error> {
 fn parse_proxy(text: &str) -> Option<Proxy> {
     let url = parse_bare_url(text)
         .filter(|url| matches!(url.scheme(), "http" | "https") && url.port() != Some(0))?;
-    // reqwest silently connects directly if the proxy's URL is not also a valid `Uri`.
+    // If the proxy's URL is not also a valid `Uri`, reqwest silently bypasses the proxy. Reject such a URL.
     url.as_str().parse::<http::Uri>().ok()?;
     Proxy::all(url).ok()
 }
@@ -69,7 +70,7 @@ fn parse_bare_url(text: &str) -> Option<Url> {
 pub(crate) struct TracesConfig {
     /// OTLP/HTTP URL of the collector.
     pub(crate) endpoint: String,
-    /// Sampling ratio: one in this many requests is traced.
+    /// One in this many requests is traced.
     pub(crate) sample_interval: u64,
 }
 

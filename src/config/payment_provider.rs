@@ -1,4 +1,4 @@
-//! The `[payment]` section.
+//! Reads the configuration file's `[payment]` section, which sets up the payment provider.
 
 use std::time::Duration;
 
@@ -99,8 +99,8 @@ fn account_name<'de, D: Deserializer<'de>>(input: D) -> Result<engine::AccountNa
     deserialize_and_convert(input, |name: String| engine::AccountName::new(&name).ok())
 }
 
-/// Deserializes webhook signing secrets. Rejects API keys pasted here by mistake: they verify no real event,
-/// and with a publishable key anyone could forge events.
+/// Deserializes webhook signing secrets. Rejects API keys that were pasted here by mistake. An API key
+/// verifies no real event, and a publishable key would let anyone forge events.
 fn signing_secrets<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<Secret>, D::Error> {
     let is_api_key =
         |secret: &Secret| ["pk_", "sk_", "rk_"].iter().any(|prefix| secret.expose().starts_with(prefix));

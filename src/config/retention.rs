@@ -1,4 +1,5 @@
-//! The `[events]` and `[history]` sections: how long events stay on disk, and how long orders stay in memory.
+//! Reads the `[events]` and `[history]` configuration sections, which set how long events stay on disk and
+//! how long orders stay in memory.
 
 use std::time::Duration;
 
@@ -12,7 +13,8 @@ use super::settings::RawSettings;
 /// The longest retention that can be configured: about 100 years.
 const AGE_MAX_MS: u64 = 36_525 * 86_400_000;
 
-/// Reads `[events]`. Without `keep_events`, nothing needs an event once it is acknowledged.
+/// Reads `[events]`. If `keep_events` is false, the retention defaults to zero: clients cannot poll for past
+/// events, so an event is not needed once its consumers have acknowledged it.
 pub(super) fn read_journal(settings: &RawSettings, keep_events: bool) -> Result<JournalRetention, Error> {
     let max_age = match keep_events || settings.is_set("events.retention") {
         true => settings.parse_value("events.retention", duration::<_, 0, AGE_MAX_MS>)?,

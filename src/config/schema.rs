@@ -77,8 +77,8 @@ impl SettingType {
         })
     }
 
-    /// Converts a size with a unit to bytes, and comma-separated addresses to a list. Returns any other value,
-    /// including an invalid one, unchanged.
+    /// Converts a size with a unit to bytes, and comma-separated addresses to a list. Returns any other
+    /// value, including an invalid one, unchanged.
     pub(super) fn normalize(self, value: Json) -> Json {
         let normalized = match (self, value.as_str()) {
             (ByteSize, Some(text)) => parse_size(text).map(Json::from),
@@ -95,7 +95,8 @@ pub(super) enum DefaultValue {
     Required,
     /// A fixed default, written as in an environment variable.
     Fixed(&'static str),
-    /// No fixed default: the setting is optional or derived from others, as the string describes.
+    /// The setting is optional or derived from other settings. The string describes what applies if it is
+    /// unset.
     Derived(&'static str),
 }
 
@@ -104,7 +105,7 @@ pub(super) const DEFAULT_CA_FILE: &str = "ca.crt";
 pub(super) const DEFAULT_CERTIFICATE_FILE: &str = "node-{node}.crt";
 pub(super) const DEFAULT_KEY_FILE: &str = "node-{node}.key";
 
-/// TOML array of tables whose items are identified by one of their settings.
+/// A TOML array of tables, such as `[[node]]`. One setting in each table identifies that item.
 pub(super) struct SectionList {
     /// Dotted path in the file.
     pub(super) path: &'static str,
@@ -131,7 +132,7 @@ pub(super) const SINK_SECTIONS: SectionList =
     SectionList { path: "sink", name_key: "name", expected: "[[sink]] sections, one for each destination" };
 
 impl SectionList {
-    /// Returns the section key of the item `name`.
+    /// Returns the dotted key of the item `name`, such as `node.1`.
     pub(super) fn item_key(&self, name: &str) -> String {
         format!("{}.{name}", self.path)
     }

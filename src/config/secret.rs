@@ -11,7 +11,8 @@ const HEADER_SECRET_BYTES_MAX: usize = 256;
 /// Maximum size of a free-text secret, such as a password or a connection string.
 const TEXT_SECRET_BYTES_MAX: usize = 4_096;
 
-/// A secret string, redacted in `Debug` output. Deserialize it only from the result of [`Secret::resolve`].
+/// A secret string, redacted in `Debug` output. Deserializing does not resolve or validate it, so deserialize
+/// only values that [`Secret::resolve`] has returned.
 #[derive(Clone, PartialEq, Eq, Deserialize)]
 pub(crate) struct Secret(String);
 
@@ -37,7 +38,7 @@ impl Secret {
         Secret::new(&Secret::read(text, base_dir)?)
     }
 
-    /// Like [`Secret::resolve`], for a secret that is not sent in an HTTP header and so may be any line of text.
+    /// Like [`Secret::resolve`], but accepts any line of text. Use it for secrets not sent in HTTP headers.
     pub(super) fn resolve_text(text: &str, base_dir: &Path) -> Result<Secret, Error> {
         match Secret::read(text, base_dir)?.trim_start_matches('\u{feff}').trim() {
             "" => Err(Error::Empty),
@@ -99,7 +100,8 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// Reads an environment variable with [`decode_env_value`], because it may have been set with `$(cat FILE)`.
+/// Reads an environment variable and removes any byte order mark and line ending. A value that was set with
+/// `$(cat FILE)` can contain them.
 pub(crate) fn env_var(name: &str) -> Option<String> {
     std::env::var_os(name).as_deref().map(decode_env_value)
 }

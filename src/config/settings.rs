@@ -1,4 +1,5 @@
-//! Raw settings by key, each with its origin, and their deserialization into typed sections.
+//! Holds the untyped configuration settings and where each was set, and deserializes them into typed
+//! sections.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -15,7 +16,7 @@ use super::secret::{self, Secret};
 /// Placeholder in error messages for a value that may be a secret.
 pub(super) const SECRET_PLACEHOLDER: &str = "the given value";
 
-/// Merged settings from the file and the environment.
+/// The settings of the configuration file, merged with those from environment variables.
 #[derive(Default)]
 pub(super) struct RawSettings {
     pub(super) path: PathBuf,
@@ -26,7 +27,7 @@ pub(super) struct RawSettings {
 }
 
 impl RawSettings {
-    /// Deserializes the settings that are directly in `section`. Other sections' secrets stay unresolved.
+    /// Deserializes the settings that are directly in `section`. Loads only the secrets of that section.
     pub(super) fn parse_section<T: DeserializeOwned>(&self, section: &str) -> Result<T, Error> {
         let field = |name| Ok((name, self.resolve(&format!("{section}.{name}"))?));
         let fields = schema::setting_names(section).map(field).collect::<Result<Vec<_>, Error>>()?;
@@ -52,7 +53,8 @@ impl RawSettings {
         Ok(self.base_dir().join(self.parse_value(key, deserializers::non_empty)?))
     }
 
-    /// Returns the value of `key` with its secrets resolved, or its default, or null.
+    /// Returns the value of `key`, with references to secrets replaced by the secrets. If `key` is not set,
+    /// returns its default or null.
     fn resolve(&self, key: &str) -> Result<Json, Error> {
         let setting = schema::find_setting(key).expect("the schema lists every key that is read");
         let Some((value, _)) = self.entries.get(key) else {
@@ -81,7 +83,7 @@ impl RawSettings {
         Error::InvalidValue { origin: self.origin(key), key: key.to_owned(), got, expected }
     }
 
-    /// Returns the error for a missing `key`, located at the setting that requires it.
+    /// Returns the error for a missing `key`. The error points at the place where `required_by` is set.
     pub(super) fn missing_key_error(&self, key: &str, required_by: &str) -> Error {
         Error::MissingKey {
             origin: self.origin(required_by),
@@ -94,7 +96,8 @@ impl RawSettings {
         self.error_at(key, format!("`{key}`: {source}; expected {}", schema::accepted_values(key)))
     }
 
-    /// Returns an error located at the setting `key`, or at the file if `key` is a section or is not set.
+    /// Returns an error that points at the place where `key` is set. If `key` is a section or is not set, the
+    /// error points at the configuration file as a whole.
     pub(super) fn error_at(&self, key: &str, message: impl Into<String>) -> Error {
         Error::Rejected { origin: self.origin(key), message: message.into() }
     }
@@ -159,7 +162,7 @@ pub(super) fn mask_secrets(kind: SettingType, value: &Json) -> Json {
     }
 }
 
-/// Formats a value as in the file.
+/// Formats a value as it is written in the configuration file, with strings in quotes.
 pub(super) fn format_quoted(value: &Json) -> String {
     match value {
         Json::String(text) => format!("{text:?}"),

@@ -1,4 +1,4 @@
-//! The `[shop]` section: the hosted sale page.
+//! Parses the `[shop]` configuration section, which sets up the sale page that flashsale serves to buyers.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,8 @@ use super::settings::RawSettings;
 
 const NAME_CHARACTERS_MAX: usize = 200;
 const URL_BYTES_MAX: usize = 2_048;
-/// The start of the provider simulator's publishable keys, which Stripe.js rejects.
+/// Prefix of the payment simulator's publishable keys. Stripe.js rejects these keys, so the sale page offers
+/// test cards instead of Stripe's form.
 const SIMULATOR_KEY_PREFIX: &str = "pk_test_flashsale_";
 
 #[derive(Deserialize)]
@@ -75,7 +76,7 @@ fn payment_form(accounts: &Accounts) -> PaymentFormKind {
     if is_simulator { PaymentFormKind::TestCards } else { PaymentFormKind::Stripe }
 }
 
-/// Recognizes a service by the host of its `siteverify` endpoint.
+/// Recognizes a CAPTCHA service by the host of its verification URL.
 fn captcha_service(host: &str) -> Option<CaptchaService> {
     match host.to_ascii_lowercase().rsplit('.').collect::<Vec<_>>()[..] {
         ["com", "cloudflare", ..] => Some(CaptchaService::Turnstile),
@@ -85,7 +86,7 @@ fn captcha_service(host: &str) -> Option<CaptchaService> {
     }
 }
 
-/// Rejects an empty list, which could mean all groups or none.
+/// Rejects an empty list, which could mean either all product groups or none.
 fn groups<'de, D: Deserializer<'de>>(input: D) -> Result<Option<BTreeSet<GroupId>>, D::Error> {
     deserialize_and_convert(input, |names: Option<Vec<String>>| match names {
         None => Some(None),
@@ -113,8 +114,8 @@ fn name<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error>
     })
 }
 
-/// Accepts only HTTP and HTTPS URLs without credentials. The page navigates to these URLs, so another scheme
-/// such as `javascript:` would run code on it, and every buyer can read them.
+/// Accepts only HTTP and HTTPS URLs, because the sale page navigates to them and a `javascript:` URL would
+/// run code. Rejects URLs with credentials, because every buyer can read them.
 fn web_url<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
     optional_text(input, |text| {
         let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"))?;

@@ -1,4 +1,4 @@
-//! The `[[sink]]` sections.
+//! Reads the `[[sink]]` sections of the configuration file.
 
 use std::collections::BTreeMap;
 
@@ -53,7 +53,7 @@ pub(super) fn read(settings: &RawSettings) -> Result<Vec<SinkConfig>, Error> {
     names.iter().map(|name| read_sink(settings, &SINK_SECTIONS.item_key(name))).collect()
 }
 
-/// Returns the type of sink that has the setting `name`, or `None` if every sink has it.
+/// Returns the only sink type that accepts the setting `name`, or `None` if every type accepts it.
 fn sink_type_with_setting(name: &str) -> Option<&'static str> {
     match name {
         "name" | "type" => None,
@@ -62,7 +62,8 @@ fn sink_type_with_setting(name: &str) -> Option<&'static str> {
     }
 }
 
-/// Returns whether `key` is a setting of a sink whose type does not have that setting.
+/// Returns whether `key` names a setting that does not apply to its sink's type, such as `brokers` in a
+/// PostgreSQL sink.
 pub(super) fn is_for_other_sink_type(settings: &RawSettings, key: &str) -> bool {
     let Some((sink, name)) = SINK_SECTIONS.split_key(key) else { return false };
     let sink_type = settings.parse_value(&format!("{}.type", SINK_SECTIONS.item_key(sink)), non_empty);
@@ -122,7 +123,7 @@ fn read_kafka(settings: &RawSettings, section: &str) -> Result<SinkKind, Error> 
     Ok(SinkKind::Kafka(options))
 }
 
-/// Parses `TYPE=TOPIC` pairs.
+/// Parses `TYPE=TOPIC` pairs into a map from event type to Kafka topic.
 fn parse_topics(
     settings: &RawSettings,
     key: &str,

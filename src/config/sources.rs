@@ -1,5 +1,5 @@
-//! Reads the TOML file and the `FLASHSALE__SECTION__KEY` variables into flat keys. Rejects unknown keys and values
-//! of the wrong type.
+//! Reads the TOML configuration file and the `FLASHSALE__SECTION__KEY` environment variables into a map with
+//! dotted keys (`section.key`). Rejects unknown keys and values of the wrong type.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -42,7 +42,7 @@ fn apply_env_override(name: &str, text: &str, settings: &mut RawSettings) -> Res
     let Some(key) = name.strip_prefix(ENV_PREFIX) else { return Ok(()) };
     let (key, origin) = (key.to_ascii_lowercase().replace("__", "."), SettingOrigin::EnvVar(name.to_owned()));
     let item = SECTION_LISTS.iter().find_map(|list| Some((list, list.split_key(&key)?)));
-    // A variable can change a list item, but not rename or add one.
+    // An environment variable can change an item of a `[[section]]` list, but cannot rename or add an item.
     let renames_item = item.is_some_and(|(list, (_, rest))| rest == list.name_key);
     let Some(setting) = schema::find_setting(&key).filter(|_| !renames_item) else {
         return Err(Error::UnknownKey { origin, nearest: schema::nearest_key(&key), key });
@@ -161,7 +161,7 @@ impl FileReader<'_> {
 
     fn wrong_type_error(&self, start: usize, key: &str, value: &DeValue<'_>, expected: &str) -> Error {
         let got = describe_toml_value(value);
-        // The value may be a URL with credentials.
+        // The error hides values that may be secret. A value with `@` may be a URL with credentials.
         let is_secret = got.contains('@') || (schema::may_hold_secrets(key) && to_json(value).is_some());
         self.invalid_value_error(
             start,

@@ -1,4 +1,4 @@
-//! The `[tls]` section: certificate paths and their uses.
+//! The `[tls]` section of the configuration: certificate paths, and whether clients connect over HTTPS.
 
 use std::path::{Path, PathBuf};
 
@@ -8,7 +8,8 @@ use super::error::Error;
 use super::schema::{DEFAULT_CA_FILE, DEFAULT_CERTIFICATE_FILE, DEFAULT_KEY_FILE};
 use super::settings::RawSettings;
 
-/// TLS settings. The files have not been read or checked yet. In their names, `{node}` stands for the node id.
+/// TLS settings. The certificate and key files are only named here, not read or checked. In a file name,
+/// `{node}` stands for the node id.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct TlsConfig {
     /// Base directory for relative file names.
@@ -17,6 +18,7 @@ pub(crate) struct TlsConfig {
     ca: String,
     certificate: String,
     key: String,
+    /// Whether the HTTP API is served over TLS.
     http: bool,
     http_certificate: Option<String>,
     http_key: Option<String>,
@@ -40,7 +42,7 @@ pub(crate) struct CertKeyPaths {
     pub(crate) key: PathBuf,
 }
 
-/// Reads the section, if present.
+/// Reads the `[tls]` section, if present.
 pub(super) fn read(settings: &RawSettings) -> Result<Option<TlsConfig>, Error> {
     if !settings.is_set("tls") {
         return Ok(None);

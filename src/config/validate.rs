@@ -84,7 +84,7 @@ fn check_peers(config: &Config, settings: &RawSettings) -> Result<(), Error> {
     Err(settings.error_at(&key, message))
 }
 
-/// Checks that each token has one role, and that some client can buy.
+/// Checks that each API token has only one role, and that at least one client is authorized to buy.
 fn check_tokens(config: &Config, settings: &RawSettings) -> Result<(), Error> {
     let mut keys_by_token = BTreeMap::new();
     for (key, token) in api_tokens(config) {

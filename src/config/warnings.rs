@@ -11,7 +11,7 @@ use super::sink::{SinkConfig, SinkKind};
 use super::tls::TlsConfig;
 use super::validate::{TOKEN_LENGTH_MIN, api_tokens, short_tokens};
 
-/// Shown wherever a single node is configured, started or inspected.
+/// The warning that the CLI shows when it configures, starts or inspects a cluster of one node.
 pub(crate) const NO_FAILOVER_WARNING: &str = "a single node has no failover: sales stop while it is down, and its disk holds the \
                                       only copy of the data; run `flashsale backup` regularly";
 
@@ -55,7 +55,7 @@ fn replica_warning(config: &Config) -> Option<String> {
     })
 }
 
-/// Warns about test keys that are used together with live keys.
+/// Warns about Stripe test keys that are used together with live keys.
 fn key_mode_warnings(accounts: &Accounts) -> impl Iterator<Item = String> {
     let within_accounts = accounts.iter().filter_map(|account| {
         let (secret, publishable) = (account.secret_key_mode()?, account.publishable_key_mode()?);
@@ -93,8 +93,8 @@ fn plain_password_warning(sink: &SinkConfig) -> Option<String> {
 
 fn single_node_warnings(config: &Config) -> Vec<String> {
     let [node] = config.nodes.as_slice() else { return Vec::new() };
-    // A single node has no peers to tell it that the cluster already exists, so after a change of id it
-    // silently starts empty. Look for another node's data directory next to its own.
+    // A single node has no peers to tell it that the cluster already exists. If its id changes, it silently
+    // starts with a new, empty data directory. Look for the old directory next to the new one.
     let siblings =
         node.data_dir.parent().and_then(|parent| parent.read_dir().ok()).into_iter().flatten().flatten();
     let unused_data_dirs = siblings
@@ -125,7 +125,8 @@ fn short_token_warning(key: &str, length: usize) -> String {
     )
 }
 
-/// Warns if `aud` is unchecked: an identity provider signs tokens for other services with the same keys.
+/// Warns if the JWT claim `aud` is not checked. An identity provider signs tokens for other services with the
+/// same keys, so those tokens would be accepted too.
 fn audience_warning(config: &Config) -> Option<String> {
     let BuyerAuthConfig::Jwt(jwt) = &config.auth.buyers else { return None };
     jwt.policy.audiences.is_empty().then(|| {
@@ -135,7 +136,8 @@ fn audience_warning(config: &Config) -> Option<String> {
     })
 }
 
-/// Warns if another company's script on the sale page could use an operator's session.
+/// Warns if the buyers' sale page loads third-party scripts and shares its origin with the admin console.
+/// Those scripts could then use an operator's console session.
 fn shared_origin_warning(config: &Config, node: &NodeSection) -> Option<String> {
     let shop = config.sale_page.as_ref()?;
     let loads_scripts = shop.captcha.is_some() || matches!(shop.payment_form, Some(PaymentFormKind::Stripe));

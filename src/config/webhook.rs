@@ -1,4 +1,4 @@
-//! The `[[webhook]]` sections.
+//! Parses the `[[webhook]]` sections of the configuration file.
 
 use gateway::EventType;
 use http::Uri;
@@ -11,8 +11,8 @@ use super::schema::WEBHOOK_SECTIONS;
 use super::secret::{self, Secret};
 use super::settings::RawSettings;
 
-/// Maximum total number of webhooks and sinks (PostgreSQL or Kafka destinations). A shard tracks a limited
-/// number of event consumers. Each webhook or sink is a consumer, and so is `GET /v1/events`.
+/// Maximum total number of webhooks and sinks (PostgreSQL or Kafka destinations). Each is an event consumer,
+/// and a shard tracks at most `CONSUMERS_MAX` consumers. One of those is reserved for `GET /v1/events`.
 pub(super) const WEBHOOKS_AND_SINKS_MAX: usize = engine::limits::CONSUMERS_MAX - 1;
 
 /// An outbound webhook.
@@ -63,7 +63,7 @@ fn read_webhook(settings: &RawSettings, section: &str) -> Result<WebhookConfig, 
     Ok(WebhookConfig { endpoint: WebhookEndpoint { name, url, signing_keys }, events, batch_size })
 }
 
-/// Deserializes an HTTP or HTTPS URL. Rejects credentials in the URL, because they would not be sent.
+/// Deserializes an HTTP or HTTPS URL. Rejects credentials in the URL, because deliveries would not send them.
 fn url<'de, D: Deserializer<'de>>(input: D) -> Result<Uri, D::Error> {
     let is_http = |url: &Uri| matches!(url.scheme_str(), Some("http" | "https")) && url.host().is_some();
     deserialize_and_convert(input, |text: String| {

@@ -1,6 +1,8 @@
-//! The demo's arrival schedule: a slow warm-up, a ramp to the peak rate, and finally the returning buyers,
-//! who got no unit and try again. With `--watch`, a slower schedule ([`super::pace`]) replaces the warm-up
-//! and the ramp. With `--rate`, an open-loop schedule replaces the ramp.
+//! Schedules the arrival of simulated buyers in the demo. A slow warm-up comes first, then a ramp to the peak
+//! rate. Finally, the buyers who got no unit return and try again.
+//!
+//! With `--watch`, a slower schedule ([`super::pace`]) replaces the warm-up and the ramp. With `--rate`,
+//! arrivals at a fixed rate replace the ramp.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -18,15 +20,15 @@ const RAMP_SECONDS: f64 = 0.6;
 /// Peak arrivals per second. On a slower machine, backpressure limits the rate.
 const PEAK_ARRIVALS_PER_SEC: f64 = 60_000.0;
 const BATCHED_PEAK_ARRIVALS_PER_SEC: f64 = 250_000.0;
-/// Duration of the warm-up if no leader is killed.
+/// Duration of the warm-up if the demo does not kill a Raft leader to show a failover.
 const WARM_UP_DURATION: Duration = Duration::from_millis(500);
-/// Maximum duration of the warm-up while waiting for the leader to be killed.
+/// Maximum duration of the warm-up while it waits for the demo to kill a leader.
 const WARM_UP_DURATION_MAX: Duration = Duration::from_secs(10);
 /// Interval between checks for available units, once only returning buyers are left.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Maximum reservation requests waiting for a connection, in addition to one batch. Arrivals slow down while
-/// the queue is full.
+/// Maximum number of reservation requests that wait for a connection. If requests are sent in batches, the
+/// batch size is added to this limit. Arrivals slow down while the queue is full.
 const QUEUED_REQUESTS_MAX: usize = 256;
 
 /// Sends buyers until the stock is sold, no buyers are left or the sale times out.
@@ -43,8 +45,8 @@ pub(super) async fn run_buyers(plan: DemoPlan, generator: &Rc<LoadGenerator>) {
         };
         schedule.run_arrivals(generator).await;
     } else {
-        // Wait for the outstanding requests before ending the phase, or the measured rate would omit them.
-        // With batches, thousands can be in flight.
+        // Wait for the outstanding requests before ending the arrival phase, or the measured rate would omit
+        // them. If requests are sent in batches, thousands can be in flight.
         let LoadProgress { arrivals, completed_attempts, .. } = &*generator.progress;
         while generator.waiting_count() > 0
             || (plan.batch_size.is_some() && completed_attempts.get() < arrivals.get())
@@ -56,8 +58,8 @@ pub(super) async fn run_buyers(plan: DemoPlan, generator: &Rc<LoadGenerator>) {
     send_returning_buyers(generator, started_at + plan.sale_timeout()).await;
 }
 
-/// Sends first-time buyers and returns how many were sent: all buyers, or with `--rate` only the warm-up's
-/// buyers.
+/// Sends first-time buyers and returns how many were sent. With `--rate`, it sends buyers only during the
+/// warm-up. Otherwise it sends all buyers.
 async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started_at: Instant) -> u32 {
     let peak_rate =
         if plan.batch_size.is_some() { BATCHED_PEAK_ARRIVALS_PER_SEC } else { PEAK_ARRIVALS_PER_SEC };
@@ -73,7 +75,8 @@ async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started
         if plan.arrivals_per_sec.is_some() && !(warming_up && plan.kills_leader) {
             break;
         }
-        // Pause arrivals while checkout is backlogged, or reservations would expire before they are paid.
+        // Pause arrivals while checkout requests are backlogged. Otherwise reservations would expire before
+        // they are paid.
         let capacity = if generator.is_checkout_backlogged() { 0 } else { free_capacity(generator) };
         let due_arrivals = match plan.watch_pace {
             Some(pace) => pace
@@ -95,8 +98,8 @@ async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started
 
 /// Returns whether the warm-up continues.
 ///
-/// It lasts until the leader is killed, so that the kill interrupts an active sale. It also ends after a
-/// timeout, or when only a fifth of the stock is available.
+/// The warm-up lasts until the demo kills a leader, so that the kill interrupts an active sale. It also ends
+/// after a timeout, or when only a fifth of the stock is available.
 fn is_warming_up(plan: &DemoPlan, generator: &LoadGenerator, started_at: Instant) -> bool {
     let timeout = if plan.kills_leader { WARM_UP_DURATION_MAX } else { WARM_UP_DURATION };
     let has_enough_stock =
@@ -104,7 +107,7 @@ fn is_warming_up(plan: &DemoPlan, generator: &LoadGenerator, started_at: Instant
     has_enough_stock && !generator.outage.has_started() && started_at.elapsed() < timeout
 }
 
-/// Sends returning buyers, two for each available unit.
+/// Lets buyers who got no unit try again. Sends two such buyers for each available unit.
 async fn send_returning_buyers(generator: &Rc<LoadGenerator>, deadline: Instant) {
     while Instant::now() < deadline {
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -145,7 +148,7 @@ struct ArrivalRate {
 }
 
 impl ArrivalRate {
-    /// Sets the warm-up rate to twice the stock per second, clamped to 20..=10,000.
+    /// Sets the warm-up rate to `2 * stock` arrivals per second, clamped to 20..=10,000.
     fn new(stock: u32, peak_rate: f64) -> ArrivalRate {
         ArrivalRate {
             warm_up_rate: f64::from(stock.clamp(10, 5_000) * 2),

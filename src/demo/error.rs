@@ -1,4 +1,4 @@
-//! Demo errors.
+//! The errors of the `flashsale demo` command.
 
 use std::path::PathBuf;
 

@@ -22,17 +22,17 @@ pub(super) struct FairnessReport {
     mode: AccessMode,
     ok: bool,
     pub(super) violations: Vec<String>,
-    /// The buyers who joined the queue or entered the draw.
+    /// The number of buyers who joined the queue or entered the draw.
     joined: usize,
     polls: u64,
-    /// The buyers who were admitted, or won.
+    /// The number of buyers who were admitted from the queue or won the draw.
     selected: usize,
-    /// The buyers who got a hold from the waitlist.
+    /// The number of buyers to whom the waitlist offered a hold.
     offers: usize,
-    /// The buyers who got a hold or an order in any other way.
+    /// The number of buyers who got a hold or an order without being admitted, winning or getting an offer.
     bypassed: usize,
-    /// Whether the demo saw the draw's commitment (the hash of its entries) before the randomness that
-    /// decides the draw was due. Null for a queue.
+    /// Whether the demo saw the hash of the draw's entries before the random value that picks the winners was
+    /// due. That order proves that the entries were fixed first. Null for a queue.
     timing_checked: Option<bool>,
 }
 
@@ -72,7 +72,8 @@ pub(super) async fn verify(
     })
 }
 
-/// Verifies the proof, and compares its ranking with the tickets, wins and offers that the buyers got.
+/// Verifies the draw's published proof, and compares its ranking with the tickets, wins and waitlist offers
+/// that the buyers got.
 fn check_proof(
     proof: &[u8],
     chain: &[u8],

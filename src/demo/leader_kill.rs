@@ -1,4 +1,4 @@
-//! Kills and restarts the leader of the product's shard during the sale. A hold is an unpaid reservation.
+//! Kills and restarts the leader of the demo product's shard during the demo sale.
 
 use std::time::{Duration, Instant};
 
@@ -15,13 +15,14 @@ use crate::up::LocalCluster;
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Interval between requests for the leader's id.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Timeout of each wait, in a sale at full speed.
+/// Timeout of each wait. A demo that is slowed down for watching adds its own duration in `wait_until`.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Kills the leader while units are available, holds are active and payments are in progress, and restarts it
-/// once the new leader has responded. `spared_node` serves the console, so it is never killed.
+/// Kills the leader while units are available, holds (unpaid reservations) are active and payments are in
+/// progress. Restarts the node once the new leader has responded. `spared_node` serves the web console, so it
+/// is never killed.
 ///
-/// Returns the killed node's id, or `None` if the plan has no kill or the conditions were never met.
+/// Returns the killed node's id, or `None` if `plan` has no kill or the conditions were never met.
 pub(super) async fn kill_and_restart(
     plan: &DemoPlan,
     cluster: &mut LocalCluster,
@@ -30,8 +31,8 @@ pub(super) async fn kill_and_restart(
     spared_node: Option<u64>,
 ) -> Result<Option<u64>, Error> {
     let api = cluster.api_client()?;
-    // At full speed, the right moment to kill passes faster than a request, so look up the leader early. In a
-    // slow sale, look it up just before the kill, because it could change in the meantime.
+    // At full speed, the moment to kill is shorter than one request, so look up the leader early. In a
+    // slowed-down demo, the leader could change before that moment, so look it up just before the kill.
     let is_time_to_find_leader = || {
         if plan.watch_pace.is_some() { should_kill(plan, progress) } else { progress.granted_holds.get() > 0 }
     };
@@ -56,14 +57,15 @@ pub(super) async fn kill_and_restart(
 
 /// Returns whether the sale has reached the moment to kill the leader.
 ///
-/// In an open sale at full speed, at least a third of the stock must have been granted, more than a fifth
-/// must be available, and some but not all holds must be in payment. In a slow sale without a draw (lottery),
-/// half of the stock must have been granted.
+/// At full speed without a queue or lottery draw, a third of the stock must have been reserved, more than a
+/// fifth must be available, and some but not all holds must be in payment. In a slowed-down demo without a
+/// lottery draw, half of the stock must have been reserved.
 fn should_kill(plan: &DemoPlan, progress: &LoadProgress) -> bool {
     if plan.watch_pace.is_some() && plan.access_mode != Some(AccessMode::Draw) {
         return progress.granted_holds.get() * 2 >= i64::from(plan.stock);
     }
-    // A queue or a draw grants many holds at once, so only a payment in progress is certain to be observed.
+    // A queue or a lottery draw creates many holds at once, so polling could miss the stock levels below.
+    // Wait only for a payment in progress.
     if plan.access_mode.is_some() {
         return progress.units_in_payment.get() > 0;
     }
@@ -86,8 +88,8 @@ async fn wait_until(plan: &DemoPlan, condition: impl Fn() -> bool) -> bool {
     true
 }
 
-/// Waits for a leader other than `spared_node`. That node leads only temporarily, until leadership returns to
-/// the shard's preferred leader.
+/// Waits for a leader other than `spared_node`. If `spared_node` leads, it does so only until the cluster
+/// moves leadership back to the shard's preferred node.
 async fn wait_for_leader(api: &ApiClient, spared_node: Option<u64>) -> Result<Option<u64>, Error> {
     let start = Instant::now();
     while start.elapsed() < WAIT_TIMEOUT {
@@ -99,7 +101,7 @@ async fn wait_for_leader(api: &ApiClient, spared_node: Option<u64>) -> Result<Op
     Ok(None)
 }
 
-/// Returns the product's shard and its leader.
+/// Returns the demo product's shard and that shard's leader.
 pub(super) async fn find_leader(api: &ApiClient) -> Result<(ShardId, Option<u64>), Error> {
     let status: ClusterStatus = api.call(ApiRequest::get("/v1/cluster")).await?.json()?;
     let product = ProductId::new(DemoPlan::PRODUCT_ID).expect("the product id is valid");

@@ -1,10 +1,12 @@
-//! `flashsale demo`: an end-to-end sale on a local cluster, with a leader failure and a final verification.
+//! `flashsale demo`: runs a sale on a local cluster, kills a Raft leader during it, and verifies the result.
 //!
-//! [`run`](mod@run) sequences the steps. [`arrivals`] schedules the buyers of the [load
-//! generator](crate::loadgen), [`leader_kill`] kills the leader during the sale, and [`provider_ledger`] compares the
-//! orders with the provider's charges. With `--access`, [`queue_or_draw`] schedules the buyers instead, and
-//! [`fairness`] checks who got the units. With `--watch`, [`watch_pace`] slows the sale down, and [`watch_prompts`]
-//! waits for the user.
+//! - [`run`](mod@run) runs the steps in order.
+//! - [`arrivals`] schedules the simulated buyers.
+//! - [`leader_kill`] kills the leader.
+//! - [`provider_ledger`] compares the orders with the payment provider's records.
+//! - With `--access`, [`queue_or_draw`] sends the buyers through a waiting queue or a lottery instead, and
+//!   [`fairness`] checks that the right buyers got the units.
+//! - With `--watch`, [`watch_pace`] slows the sale down, and [`watch_prompts`] waits for the user.
 
 mod arrivals;
 mod error;

@@ -1,5 +1,4 @@
-//! The demo's parameters. A hold is a reservation that has not been paid for yet. The access mode is the way
-//! in which buyers get units: directly (open mode), through a queue or by a draw (lottery).
+//! The arguments of `flashsale demo`, and the parameters of the sale that are derived from them.
 
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
@@ -11,19 +10,19 @@ use super::watch_pace::WatchPace;
 use crate::loadgen::{BatchArgs, BuyerBehavior, THINK_TIME_MAX, Workload, parse_rate};
 use crate::up::SimulatorOptions;
 
-/// Minimum buyers per unit, because not every granted hold is paid for.
+/// Selling out takes several buyers per unit, because some buyers reserve a unit and never pay.
 const BUYERS_PER_UNIT_MIN: u32 = 5;
-/// Maximum stock and buyers of a sale through a queue or a draw. They are low because every buyer needs a
-/// write to join, and many holds are granted at once.
+/// Maximum stock and buyers of a sale through a queue or a lottery draw. The limits are low because each
+/// buyer who joins costs a write, and many reservations are granted at once.
 const QUEUE_OR_DRAW_STOCK_MAX: u32 = 500;
 const QUEUE_OR_DRAW_BUYERS_MAX: u32 = 10_000;
 /// The longest time over which buyers may arrive with `--rate`.
 const ARRIVAL_SECS_MAX: u32 = 3_600;
-/// Maximum requests per second for each provider endpoint. It keeps the provider's rate limits within the
-/// range that the configuration accepts.
+/// Maximum requests per second for each endpoint of the payment provider. A higher rate could produce rate
+/// limits that the nodes' configuration rejects.
 const ENDPOINT_RATE_MAX: u32 = 25_000;
 
-/// The faults injected at the provider simulator.
+/// The faults that the payment provider simulator injects.
 const PROVIDER_FAULT_SCRIPT: &str = r#"
 [[fault]]
 kind = "reset_before"
@@ -68,9 +67,9 @@ probability = 0.05
 /// measured from each buyer's scheduled time. The schedule starts when the leader is killed, after a few slow
 /// arrivals, or at once with --no-kill-leader.
 ///
-/// With --access, the buyers join a queue and poll as instructed, or enter a draw that a local beacon decides.
-/// Returned units go to the waitlist. The demo then also requires that no buyer bypassed the queue or draw, and
-/// that the draw's proof is valid and matches what the buyers were told.
+/// With --access, the buyers join a queue and poll as instructed, or enter a draw that a local beacon
+/// decides. Returned units go to the waitlist. The demo then also requires that no buyer bypassed the queue
+/// or draw, and that the draw's proof is valid and matches what the buyers were told.
 ///
 /// With --watch, the demo prints a link to the console and runs slowly enough to follow there. On a terminal,
 /// it waits for Enter before the sale, and again before it stops the cluster.
@@ -83,8 +82,8 @@ pub(crate) struct Args {
     /// or 2500 with --access].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(50..=10_000_000))]
     buyers: Option<u32>,
-    /// Buyers per second, in open loop: up to 100000, or 1000000 with --batch [default: as many as the cluster
-    /// serves].
+    /// Buyers per second, in open loop: up to 100000, or 1000000 with --batch [default: as many as the
+    /// cluster serves].
     #[arg(
         long,
         value_name = "R",
@@ -121,12 +120,12 @@ pub(super) enum AccessMode {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct DemoPlan {
-    /// `None` for a sale in open mode.
+    /// `None` if buyers reserve directly, without a queue or a draw.
     pub(super) access_mode: Option<AccessMode>,
-    /// `None` for a sale at full speed.
+    /// How far `--watch` slows the sale down. `None` for a sale at full speed.
     pub(super) watch_pace: Option<WatchPace>,
-    /// Arrivals per second in open loop. With `None`, arrivals follow `pace`, or else the rate that the
-    /// cluster can serve.
+    /// The fixed arrival rate that `--rate` sets. With `None`, arrivals follow `watch_pace` if it is set, and
+    /// otherwise the rate that the cluster can serve.
     pub(super) arrivals_per_sec: Option<u32>,
     pub(super) batch_size: Option<usize>,
     pub(super) stock: u32,
@@ -140,10 +139,9 @@ impl DemoPlan {
     /// The unit price in minor units.
     pub(super) const PRICE: u64 = 12_900;
     pub(super) const CURRENCY: &'static str = "usd";
-    /// The hold duration, short enough that abandoned units return during the sale.
+    /// How long an unpaid reservation lasts. It is short, so that abandoned units return during the sale.
     const HOLD_DURATION: Duration = Duration::from_secs(3);
-    /// The time in which one provider account must be able to process all payments. The simulator's rate
-    /// limits are raised to match.
+    /// The payment simulator's rate limits are raised so that the whole stock can be paid for in this time.
     const PAYMENT_WINDOW_SECS: u32 = 60;
     /// Maximum reservation requests in flight across all nodes.
     const CONCURRENT_REQUESTS_MAX: usize = 192;
@@ -152,7 +150,7 @@ impl DemoPlan {
 
     pub(super) fn from_args(args: &Args) -> Result<DemoPlan, Error> {
         let Args { access: access_mode, watch: watch_pace, rate: arrivals_per_sec, batch, .. } = *args;
-        // In open mode, few buyers arrive before the units are gone, so a slow sale needs more units.
+        // Without a queue or a draw, the sale sells out after few buyers, so `--watch` needs more units.
         let watched_stock = args.buyers.map_or(500, |buyers| (buyers / BUYERS_PER_UNIT_MIN).min(500));
         let stock = args.stock.unwrap_or(if watch_pace.is_some() && access_mode.is_none() {
             watched_stock
@@ -194,7 +192,7 @@ impl DemoPlan {
         })
     }
 
-    /// Returns one of the pace's delays, or zero at full speed.
+    /// Returns the delay that `select_delay` picks from `watch_pace`, or zero without `--watch`.
     pub(super) fn watch_delay(&self, select_delay: fn(WatchPace) -> Duration) -> Duration {
         self.watch_pace.map_or(Duration::ZERO, select_delay)
     }
@@ -208,9 +206,10 @@ impl DemoPlan {
 
     pub(super) fn hold_duration(&self) -> Duration {
         let extra_seconds = match self.access_mode {
-            // A winner's hold starts at the draw, so it must also last while all buyers read their results.
+            // A winner's reservation starts at the draw, so it must last until all buyers have read their
+            // results.
             Some(AccessMode::Draw) => self.buyers / 1_000,
-            // Thousands of holds can be granted at once, and their buyers then queue to pay.
+            // Thousands of reservations can be granted at once, and their buyers then wait their turn to pay.
             None if self.arrivals_per_sec.is_some() || self.batch_size.is_some() => {
                 (self.stock / 1_000).min(30)
             }
@@ -236,8 +235,8 @@ impl DemoPlan {
         }
     }
 
-    /// Returns provider options with low fault rates, and rate limits high enough to pay for the whole stock
-    /// within a minute, or as fast as a `--watch` sale needs.
+    /// Returns the payment simulator's options. Fault rates are low. Rate limits are high enough to pay for
+    /// the whole stock within a minute, or as fast as a `--watch` sale needs.
     pub(super) fn provider_options(&self) -> Result<SimulatorOptions, Error> {
         let faults = FaultScript::parse(&format!("seed = {}\n{PROVIDER_FAULT_SCRIPT}", self.seed));
         let defaults = SimulatorOptions::default();

@@ -1,4 +1,4 @@
-//! Compares the payments recorded by the provider simulator (its ledger) with the cluster's orders.
+//! Compares the payments recorded by the Stripe simulator (its ledger) with the cluster's orders.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,13 +13,10 @@ use crate::loadgen;
 /// How long captures and cancellations may take to finish after the sale.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Totals and violations from the provider's ledger.
+/// Totals from the simulator's ledger, and the ways in which it disagrees with the orders.
 pub(super) struct LedgerSummary {
-    /// Number of captured payments.
     pub(super) captured_payments: u64,
-    /// Number of successful refunds.
     pub(super) successful_refunds: u64,
-    /// Number of injected provider faults.
     pub(super) injected_faults: u64,
     pub(super) violations: Vec<String>,
 }
@@ -44,8 +41,9 @@ pub(super) async fn verify(provider: &RunningSimulator, api: &ApiClient) -> Resu
     })
 }
 
-/// Checks that each order has exactly one net charge of the right amount, that no other reservation was
-/// charged, and that no authorization is left open.
+/// Checks that each order has exactly one payment that is not fully refunded, and that its amount after
+/// refunds is right. Also checks that no reservation without an order was charged, and that no authorization
+/// is left open.
 fn compare_orders_with_charges(orders: &[Order], intents: &[AuditedIntent]) -> Vec<String> {
     let mut violations = Vec::new();
     let mut charges_by_reservation: BTreeMap<&str, Vec<&AuditedIntent>> = BTreeMap::new();

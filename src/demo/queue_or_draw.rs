@@ -1,7 +1,7 @@
-//! The demo's sale through a queue or a draw (lottery), the two access modes.
+//! Runs the demo's sale when buyers must go through a waiting queue or a lottery draw.
 //!
-//! A draw is decided by one round of a randomness beacon. Before that round is due, the cluster must publish
-//! a commitment: a hash of the entries and the stock.
+//! A draw is decided by a random value that a public beacon publishes at a fixed time (a round). Before that
+//! time, the cluster must publish a commitment: a hash of the draw's entries and of the stock.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -20,23 +20,25 @@ use crate::loadgen::{self, BuyerAttempt, LoadGenerator, QueueOrDrawBuyer};
 
 /// Interval between the reservation requests of buyers who ignore the queue or draw.
 const BYPASS_ATTEMPT_INTERVAL: Duration = Duration::from_millis(20);
-/// The time from the draw's closing to the beacon's round. The demo fails if the commitment takes longer.
+/// The time from the close of entries to the beacon round. The demo fails if the cluster does not publish its
+/// commitment within this time.
 const DRAW_DELAY_SECONDS: u64 = 4;
 
-/// Returns the path of the product's group, followed by `suffix`.
+/// Returns the API path of the product group that contains the demo's product, followed by `suffix`.
 pub(super) fn group_path(suffix: &str) -> String {
     format!("/v1/groups/{}{suffix}", DemoPlan::PRODUCT_ID)
 }
 
-/// Sets the group's mode. The queue opens, or entries close, once the buyers have had time to join.
+/// Configures the demo's product group to sell through a queue or a draw. The buyers get time to join before
+/// the queue starts admitting them or the draw closes.
 pub(super) async fn set_access_mode(plan: &DemoPlan, mode: AccessMode, api: &ApiClient) -> Result<(), Error> {
     let buyers = u64::from(plan.buyers);
     let join_time = Duration::from_millis(3_000 + buyers) + plan.watch_delay(WatchPace::join_period);
     let join_deadline = format!("{:.3}", Timestamp::now() + join_time);
     let max_active = plan.stock / if plan.watch_pace.is_some() { 4 } else { 2 };
     let access = match mode {
-        // Buyers poll three times per admission period, so the period grows with the number of buyers to
-        // bound the total poll rate.
+        // An admitted buyer has `admission_seconds` to reserve, and waiting buyers poll three times in that
+        // period. The period grows with the number of buyers, so that the total poll rate stays bounded.
         AccessMode::Queue => json!({
             "mode": mode, "opens_at": join_deadline, "max_active": max_active,
             "admission_seconds": 3 + buyers / 500,
@@ -72,8 +74,8 @@ pub(super) async fn run_buyers(
     }
     let started_at = generator.stats.borrow().started_at;
     let has_time = || started_at.elapsed() < plan.sale_timeout();
-    // These extra buyers bypass the queue or draw, and must all be refused. Their requests also measure the
-    // failover time.
+    // These extra buyers bypass the queue or draw, and must all be refused. The demo also uses their requests
+    // to measure how long the cluster is unavailable after its leader is killed.
     for bypassing_buyer in u64::from(plan.buyers).. {
         loadgen::reserve(generator, BuyerAttempt::first(bypassing_buyer)).await;
         if mode == AccessMode::Draw && !draw_done.is_cancelled() && is_draw_done(api, generator).await {

@@ -1,4 +1,5 @@
-//! The steps of a demo run.
+//! Runs `flashsale demo`: starts a local cluster, sells a product to simulated buyers and verifies the
+//! result.
 
 use std::fmt;
 use std::sync::Arc;
@@ -23,6 +24,7 @@ use crate::up::{ClusterDir, ClusterPorts, DEFAULT_NODE_COUNT, LocalCluster, Loca
 struct DemoReport<'a> {
     #[serde(flatten)]
     load: &'a LoadReport,
+    /// The check of who got the units, if the sale used a waiting room or a lottery.
     #[serde(skip_serializing_if = "Option::is_none")]
     access: Option<&'a FairnessReport>,
 }
@@ -69,7 +71,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     }
 }
 
-/// Runs and verifies the sale, prints the report, and returns the violations.
+/// Runs and verifies the sale, and prints a report. Returns a description of each check that failed.
 async fn sell_and_verify(
     plan: &DemoPlan,
     cluster: &mut LocalCluster,
@@ -150,8 +152,8 @@ async fn create_product(plan: &DemoPlan, cluster: &LocalCluster) -> Result<(), E
     Ok(())
 }
 
-/// Runs the load generator on its own thread, while this thread kills the leader and draws the progress bar.
-/// Returns the statistics and the killed node's id.
+/// Runs the load generator on its own thread. Meanwhile, this thread draws the progress bar and, if `plan`
+/// says so, kills a Raft leader. Returns the buyers' statistics and the killed node's id.
 async fn run_sale(
     plan: &DemoPlan,
     cluster: &mut LocalCluster,

@@ -1,16 +1,18 @@
-//! The timing of a sale that is slow enough to follow in the console.
+//! Timing for `flashsale demo --watch`, which slows the sale down so that a person can follow it in the web
+//! console.
 
 use std::time::Duration;
 
 const DURATION_MIN: Duration = Duration::from_secs(2);
 const DURATION_MAX: Duration = Duration::from_secs(30 * 60);
-/// The fraction of the duration after which the units are gone and the remaining buyers rush in.
+/// The fraction of the sale's duration after which the stock should be gone and the remaining buyers rush in.
 const SOLD_OUT_TIME_FRACTION: f64 = 0.65;
 /// The average number of buyers needed to sell one unit, given that a quarter abandon or cancel their
 /// reservation.
 const BUYERS_PER_UNIT_SOLD: f64 = 1.3;
 
-/// The time over which buyers arrive. All other delays are proportional to it.
+/// The pace of the sale, given as the duration over which buyers arrive. The other delays are derived from
+/// it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct WatchPace(Duration);
 
@@ -26,7 +28,8 @@ impl WatchPace {
         self.0
     }
 
-    /// Returns the delay before the sale starts, for when there is no terminal on which to wait for Enter.
+    /// Returns the delay before the sale starts. It is used when there is no terminal on which the user could
+    /// start the sale by pressing Enter.
     pub(super) fn countdown(self) -> Duration {
         Duration::from_secs((self.0.as_secs() / 10).min(5))
     }
@@ -36,18 +39,18 @@ impl WatchPace {
         self.0 / 3
     }
 
-    /// Returns the longest time that a buyer keeps a hold before paying.
+    /// Returns the longest time that a buyer waits between reserving and paying.
     pub(super) fn think_time_max(self) -> Duration {
         self.0 / 6
     }
 
-    /// Returns the time for which the killed leader stays down.
+    /// Returns how long the demo waits before it restarts the Raft leader that it killed.
     pub(super) fn leader_downtime(self) -> Duration {
         self.0 / 8
     }
 
-    /// Returns the payment provider's rate limit, in requests per second, that is needed to pay for `stock`
-    /// units without queueing.
+    /// Returns the request rate that the payment provider must allow so that `stock` units can be paid for
+    /// without queueing.
     pub(super) fn provider_requests_per_sec(self, stock: u32) -> u32 {
         u32::try_from(u64::from(stock) * 10 / self.0.as_secs()).unwrap_or(u32::MAX)
     }

@@ -23,10 +23,11 @@ impl WatchPrompts {
     }
 
     /// Prints the console's link and waits until the sale may start. Returns the id of the node that serves
-    /// the link. That node does not lead the product's shard, because the demo kills the leader.
+    /// the link. The demo will kill the leader of the shard that sells its product, so the link uses another
+    /// node.
     pub(super) async fn print_link_and_wait(&mut self, cluster: &LocalCluster) -> Result<u64, Error> {
         let (shard, leader) = find_leader(&cluster.api_client()?).await?;
-        // Shards are assigned to the nodes in turn, and leadership returns to the assigned node. Avoid both
+        // Shard N prefers the node at index N as its leader, so leadership may move to that node. Avoid both
         // that node and the current leader.
         let others = cluster.nodes.iter().cycle().skip(usize::from(shard.0) + 1);
         let node = others.take(2).find(|node| Some(node.id) != leader).expect("the demo has three nodes");
@@ -54,7 +55,7 @@ impl WatchPrompts {
     /// Waits for Enter or the end of the input. Returns at once without a terminal.
     async fn prompt(&mut self, text: &str) {
         let Some(enter) = &mut self.enter_presses else { return };
-        // An earlier key press does not answer this prompt.
+        // Discard any earlier key press, so that it does not answer this prompt.
         let _ = enter.try_recv();
         output::print_note(text);
         enter.recv().await;
@@ -67,7 +68,7 @@ fn spawn_enter_key_reader() -> mpsc::Receiver<()> {
     let (sender, receiver) = mpsc::channel(1);
     std::thread::spawn(move || {
         for _ in std::io::stdin().lines().map_while(Result::ok) {
-            // A full channel already has a key press.
+            // If the channel is full, a key press is already waiting, so this one can be dropped.
             let _ = sender.try_send(());
         }
     });

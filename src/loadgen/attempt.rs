@@ -1,4 +1,4 @@
-//! Sends an attempt (a reservation request) and records its result.
+//! Sends a simulated buyer's reservation request (an attempt) and records its result.
 
 use std::rc::Rc;
 use std::time::Instant;
@@ -12,7 +12,8 @@ use super::failover::RetriesExhausted;
 use super::generator::LoadGenerator;
 use super::workload::BuyerBehavior;
 
-/// The fields that a buyer reads from the response to an attempt, or from one result of a batch.
+/// The fields that a buyer reads from the response to an attempt. A batch request carries many attempts, and
+/// its response has one such result for each.
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
 pub(super) struct AttemptResult<'a> {
     pub(super) status: u16,
@@ -53,7 +54,8 @@ pub(super) struct AttemptTiming {
     pub(super) done_at: Instant,
 }
 
-/// Starts the attempt for one visit of a buyer, in the next batch or in a task of its own.
+/// Starts an attempt without waiting for it. If batching is enabled, the attempt joins the next batch
+/// request. Otherwise it runs in a task of its own.
 pub(crate) fn start_reservation(generator: &Rc<LoadGenerator>, attempt: BuyerAttempt) {
     generator.task_started();
     if let Some(queue) = &generator.batch_queue {
@@ -66,8 +68,8 @@ pub(crate) fn start_reservation(generator: &Rc<LoadGenerator>, attempt: BuyerAtt
     });
 }
 
-/// Sends a reservation request, and starts the checkout of a granted hold. Returns the final response, or
-/// `None` if the retries timed out.
+/// Sends a reservation request, and starts the checkout if the reservation is granted. Returns the final
+/// response, or `None` if the retries timed out.
 pub(crate) async fn reserve(generator: &Rc<LoadGenerator>, attempt: BuyerAttempt) -> Option<RawResponse> {
     let build_request = || generator.request_factory.reserve(attempt, &attempt.buyer_id(&generator.workload));
     let retry_rejected = generator.workload.behavior == BuyerBehavior::Realistic;
@@ -90,7 +92,7 @@ pub(super) fn record_not_sent(generator: &LoadGenerator) {
     record_refusal(generator, "not_sent");
 }
 
-/// Records the final result of an attempt, and starts the checkout of a granted hold.
+/// Records the final result of an attempt, and starts the checkout if the reservation was granted.
 pub(super) fn record_result(
     generator: &Rc<LoadGenerator>,
     attempt: BuyerAttempt,
@@ -120,7 +122,7 @@ pub(super) fn record_result(
     }
 }
 
-/// Records a granted hold, and spawns the task that follows it to its end.
+/// Records a granted reservation, and spawns a task that follows it until it is paid, cancelled or expired.
 pub(super) fn start_checkout(generator: &Rc<LoadGenerator>, attempt: BuyerAttempt, reservation: &str) {
     generator.stats.borrow_mut().record_grant(Instant::now(), &generator.outage);
     generator.progress.granted_holds.add(1);
@@ -134,8 +136,8 @@ fn record_refusal(generator: &LoadGenerator, code: &str) {
     generator.stats.borrow_mut().record_refusal(code);
 }
 
-/// Queues the buyer to try again when units become available, unless too many are queued or the buyer has no
-/// repeat visits left.
+/// Queues the buyer to try again when units become available. Does nothing if too many buyers are queued or
+/// this buyer has no attempts left.
 fn queue_returning_buyer(generator: &LoadGenerator, attempt: BuyerAttempt) {
     let capacity = usize::try_from(generator.workload.stock).unwrap_or(usize::MAX).saturating_mul(4);
     let mut returning = generator.returning_buyers.borrow_mut();

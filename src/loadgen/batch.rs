@@ -1,7 +1,7 @@
 //! Sends attempts (reservation requests) through `POST /v1/reservations/batch`.
 //!
-//! Attempts wait in one queue. Sender tasks, each with its own connection, take turns to remove a batch. A
-//! refused attempt needs no task, timer or allocation of its own.
+//! Attempts wait in one queue. Sender tasks, each with its own connection, take turns to remove a batch. This
+//! keeps refused attempts cheap: they need no task, timer or allocation of their own.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -27,7 +27,8 @@ use crate::client::NodeEndpoint;
 
 /// How long the oldest attempt waits for its batch to fill.
 const BATCH_FILL_TIMEOUT: Duration = Duration::from_millis(2);
-/// The approximate number of attempts in flight when every sender has a full batch.
+/// The desired number of attempts in flight when every sender has a full batch. It sets the number of
+/// senders.
 const IN_FLIGHT_TARGET: usize = 8_192;
 const SENDERS_MIN: usize = 12;
 const SENDERS_MAX: usize = 128;
@@ -51,7 +52,7 @@ pub(super) struct BatchQueue {
 #[derive(Clone, Copy)]
 struct PendingAttempt {
     attempt: BuyerAttempt,
-    /// Latency is measured from here.
+    /// The time from which the attempt's latency is measured.
     arrived_at: Instant,
     first_sent_at: Option<Instant>,
     /// Whether an earlier send may have taken effect.
@@ -88,8 +89,8 @@ impl BatchQueue {
         self.ready_count() + self.delayed_count.get() >= WAITING_ATTEMPTS_MAX
     }
 
-    /// Waits until a batch is full or its oldest attempt has waited for [`BATCH_FILL_TIMEOUT`], and moves the attempts
-    /// into `batch`.
+    /// Waits until a batch is full or its oldest attempt has waited for [`BATCH_FILL_TIMEOUT`], and moves
+    /// the attempts into `batch`.
     async fn take_batch(&self, batch: &mut Vec<PendingAttempt>) {
         let _guard = self.sender_lock.lock().await;
         while self.ready_count() < self.batch_size {
@@ -160,7 +161,8 @@ fn record_results(
         let first_sent_at = *pending.first_sent_at.get_or_insert(outcome.first_sent_at);
         pending.may_have_applied |=
             outcome.may_have_applied || result.is_ok_and(|result| result.status == 504);
-        // After an unknown outcome, a 429 or 503 does not show whether the earlier send took effect.
+        // If an earlier send may have taken effect, a 429 or 503 does not reveal whether it did. Such an
+        // attempt is therefore retried even if `retries_rejected` is false.
         let is_final = match result {
             Ok(result) if should_retry(result.status, retries_rejected || pending.may_have_applied) => {
                 let wait = Duration::from_secs(result.retry_after);

@@ -4,19 +4,18 @@ use std::time::{Duration, Instant};
 
 use super::workload::{BuyerBehavior, Workload};
 
-/// One visit of a buyer, which makes one reservation request.
+/// One reservation request of a simulated buyer. A buyer may return and make further attempts.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BuyerAttempt {
-    /// The buyer's number.
     pub(super) buyer_number: u64,
     pub(super) earlier_attempts: u64,
-    /// The scheduled send time. If set, latency is measured from here instead of from the first send.
+    /// The scheduled send time. If it is set, latency is measured from it instead of from the first send.
     pub(super) scheduled_at: Option<Instant>,
     /// If false, the buyer tries to pay and every card is declined.
     pub(super) has_valid_card: bool,
 }
 
-/// The maximum number of visits after a buyer's first.
+/// The maximum number of attempts after a buyer's first attempt.
 const REPEAT_ATTEMPTS_MAX: u64 = 8;
 /// The percentage of `BuyerBehavior::Pay` buyers whose first card is declined.
 const DECLINED_PERCENT: u64 = 5;
@@ -43,7 +42,7 @@ impl BuyerAttempt {
         BuyerAttempt { earlier_attempts, scheduled_at: Some(scheduled_at), ..BuyerAttempt::first(buyer) }
     }
 
-    /// Returns the buyer's next visit, or `None` after `REPEAT_ATTEMPTS_MAX` repeat visits.
+    /// Returns the buyer's next attempt, or `None` after `REPEAT_ATTEMPTS_MAX` repeat attempts.
     pub(super) fn next_attempt(self) -> Option<BuyerAttempt> {
         (self.earlier_attempts < REPEAT_ATTEMPTS_MAX).then_some(BuyerAttempt {
             earlier_attempts: self.earlier_attempts + 1,
@@ -72,7 +71,7 @@ impl BuyerAttempt {
                 let first_card = if roll < DECLINED_PERCENT { TestCard::Declined } else { TestCard::Good };
                 HoldAction::Pay { think_time, auth_time, cards: [first_card, TestCard::Good, TestCard::Good] }
             }
-            // A returning buyer always pays.
+            // A buyer may abandon or cancel a hold only on the first attempt, and pays on later ones.
             BuyerBehavior::Realistic => match roll {
                 0..15 if self.earlier_attempts == 0 => HoldAction::Abandon,
                 15..25 if self.earlier_attempts == 0 => HoldAction::Cancel { think_time },
@@ -85,7 +84,6 @@ impl BuyerAttempt {
         format!("{}-{}", workload.buyer_prefix, self.buyer_number)
     }
 
-    /// Returns the idempotency key of this visit's reservation request.
     pub(super) fn idempotency_key(self) -> String {
         format!("visit-{}-{}", self.buyer_number, self.earlier_attempts)
     }
@@ -106,7 +104,7 @@ pub(super) enum TestCard {
 /// The cards that a buyer tries, in order: one for each payment attempt that a reservation allows.
 pub(super) type CardSequence = [TestCard; 3];
 
-/// Returns a random sequence of cards, of which the last always succeeds.
+/// Returns a random sequence of cards. The last card always succeeds.
 fn random_card_sequence(random: &mut SeededRng) -> CardSequence {
     use TestCard::{AuthFails, AuthSucceeds, Declined, Good};
     match random.below(100) {
@@ -119,7 +117,7 @@ fn random_card_sequence(random: &mut SeededRng) -> CardSequence {
 }
 
 impl TestCard {
-    /// Returns the provider's payment method id.
+    /// Returns the id of Stripe's test payment method for this card.
     pub(super) fn payment_method(self) -> &'static str {
         match self {
             TestCard::Good => "pm_card_visa",
@@ -138,7 +136,7 @@ impl TestCard {
 struct SeededRng(u64);
 
 impl SeededRng {
-    /// Creates the generator for stream number `stream` of `seed`.
+    /// Creates a generator. With the same `seed`, each `stream` number gives a different sequence.
     fn new(seed: u64, stream: u64) -> SeededRng {
         let mut random = SeededRng(seed ^ stream.wrapping_mul(0xd6e8_feb8_6659_fd93));
         random.next();

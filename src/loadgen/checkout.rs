@@ -1,4 +1,5 @@
-//! Follows a granted hold (an unpaid reservation) to its end: payment, cancellation or expiry.
+//! Plays a load generator buyer from the moment it gets a hold (an unpaid reservation) until the hold is
+//! paid, cancelled or expired.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -20,7 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(60);
 /// How long a buyer polls a payment. It exceeds the time that the cluster takes to resolve a payment.
 const POLL_TIMEOUT: Duration = Duration::from_secs(100);
 
-/// Performs the buyer's action on a hold and records the outcome.
+/// Pays for, cancels or abandons a hold, as the workload determines for this buyer, and records the outcome.
 pub(super) async fn run(generator: Rc<LoadGenerator>, attempt: BuyerAttempt, reservation: String) {
     let buyer = attempt.buyer_id(&generator.workload);
     let active_hold = ActiveHold { generator: &generator, attempt, buyer: &buyer, reservation: &reservation };
@@ -139,7 +140,7 @@ impl ActiveHold<'_> {
         }
     }
 
-    /// Sends a request, also retrying on 429 and 503. Returns `None` if the retries time out.
+    /// Sends a request, retrying on an unknown outcome, a 429 or a 503. Returns `None` if retries time out.
     async fn send(&self, build: impl FnOnce(&RequestFactory) -> RawRequest) -> Option<RawResponse> {
         self.generator.checkout_pool.send(|| build(&self.generator.request_factory), true).await.response.ok()
     }

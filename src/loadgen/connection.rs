@@ -12,14 +12,14 @@ use tokio::time::timeout;
 use super::request::RawRequest;
 use crate::client::{NodeEndpoint, NodeStream};
 
-/// Timeout for connecting and for each request, slightly above the node's own request timeout.
+/// Timeout for connecting and for each request. It is slightly longer than the server's own request timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
 const HEADERS_MAX: usize = 32;
 /// Buffer space reserved for each read. It fits any expected response except a batch response, for which the
 /// buffer grows.
 const READ_BUFFER_BYTES: usize = 4_096;
 
-/// A connection to a node. It must not be reused after an error.
+/// A connection to one server node. It must not be reused after an error.
 #[derive(Debug)]
 pub(super) struct Connection {
     stream: NodeStream,
@@ -88,7 +88,7 @@ impl RawResponse {
         Ok(body.map(|body| (RawResponse { status, body }, end)))
     }
 
-    /// Returns a string field by text search, which is cheaper than parsing the JSON of every refusal.
+    /// Returns a string field of the JSON body. Uses text search, which is cheaper than parsing the JSON.
     pub(super) fn str_field(&self, field: &str) -> Option<&str> {
         let text = std::str::from_utf8(&self.body).ok()?;
         let value = text.split_once(&format!("\"{field}\":\""))?.1;

@@ -44,7 +44,7 @@ pub(super) struct RetryOutcome {
     pub(super) may_have_applied: bool,
 }
 
-/// The state of a request whose retries timed out.
+/// What is known about a request after its retries have timed out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RetriesExhausted {
     /// The request definitely had no effect.
@@ -72,8 +72,8 @@ impl FailoverClient {
         FailoverClient { nodes, connections, preferred_node }
     }
 
-    /// Sends a request to `preferred_node`, then to the other nodes in turn with the same idempotency key, until
-    /// its outcome is known. With `retry_rejected`, also retries on 429 and 503.
+    /// Sends a request to `preferred_node`, then to the other nodes in turn with the same idempotency key,
+    /// until its outcome is known. With `retry_rejected`, also retries on 429 and 503.
     pub(super) async fn send(&mut self, request: &RawRequest, retry_rejected: bool) -> RetryOutcome {
         let first_sent_at = Instant::now();
         let (mut last_sent_at, mut node, mut failure) =

@@ -1,5 +1,4 @@
-//! The load generator's thread and the state shared by its tasks. An attempt is one reservation request,
-//! including its retries. A hold is an unpaid reservation.
+//! The load generator's thread and the state shared by its tasks.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -35,21 +34,21 @@ pub(crate) struct LoadGenerator {
     pub(crate) workload: Workload,
     pub(super) request_factory: RequestFactory,
     pub(crate) reservation_pool: ClientPool,
-    /// Queue of attempts to send in batches. It replaces `reservation_pool` if the workload uses batches.
+    /// Reservation requests waiting to be sent in batches. If set, it is used instead of `reservation_pool`.
     pub(super) batch_queue: Option<Rc<BatchQueue>>,
-    /// Clients for paying, polling and cancelling holds.
+    /// Clients for paying, polling and cancelling reservations.
     pub(super) checkout_pool: ClientPool,
-    /// Client for the provider's card authentication pages.
+    /// Client for the payment provider's 3-D Secure pages.
     pub(super) card_auth_client: reqwest::Client,
     pub(crate) progress: Arc<LoadProgress>,
     pub(crate) outage: Arc<LeaderOutage>,
     /// Buyers who will try again if units become available.
     pub(crate) returning_buyers: RefCell<VecDeque<BuyerAttempt>>,
-    /// The number of unfinished reservation requests and holds.
+    /// The number of unfinished reservation requests, plus the reservations whose checkout is unfinished.
     in_flight: Cell<usize>,
-    /// Cancelled by the arrival schedule to signal that all buyers have arrived.
+    /// Cancelled once all buyers have arrived.
     pub(crate) arrivals_done: CancellationToken,
-    /// Cancelled by the arrival schedule to make the buyers in a queue or on a waitlist stop polling.
+    /// Cancelled to make the buyers in a queue or on a waitlist stop polling.
     pub(crate) sale_ended: CancellationToken,
     pub(crate) stats: RefCell<ClientStats>,
 }
@@ -64,8 +63,8 @@ pub(crate) struct LoadConfig {
 
 /// Starts the load generator on a dedicated thread, so that other work cannot delay it.
 ///
-/// `run_buyers` schedules the arrivals and returns when all buyers have finished. The returned future then yields
-/// the statistics.
+/// `run_buyers` schedules the arrivals and returns when all buyers have finished. The returned future then
+/// yields the statistics.
 pub(crate) fn spawn<F>(
     config: LoadConfig,
     run_buyers: F,
@@ -79,7 +78,7 @@ where
     let thread = std::thread::Builder::new().name("loadgen".to_owned());
     let spawned = thread.spawn(move || {
         let stats = LocalSet::new().block_on(&runtime, run(config, run_buyers));
-        // The receiver is gone only if the command was interrupted.
+        // The receiver is gone only if the CLI command was interrupted.
         let _ = sender.send(stats);
     });
     spawned.map_err(|source| Error::Runtime { source })?;
@@ -119,12 +118,12 @@ async fn run(
 }
 
 impl LoadGenerator {
-    /// Counts a reservation request or hold as in flight.
+    /// Counts a reservation request or a checkout as in flight.
     pub(super) fn task_started(&self) {
         self.in_flight.set(self.in_flight.get() + 1);
     }
 
-    /// Counts a reservation request or hold as finished.
+    /// Counts a reservation request or a checkout as finished.
     pub(super) fn task_finished(&self) {
         self.in_flight.set(self.in_flight.get().saturating_sub(1));
     }
@@ -133,19 +132,19 @@ impl LoadGenerator {
         self.in_flight.get() == 0
     }
 
-    /// Returns the number of attempts that are waiting for a connection.
+    /// Returns the number of reservation requests that are waiting for a connection.
     pub(crate) fn waiting_count(&self) -> usize {
         self.batch_queue.as_ref().map_or(self.reservation_pool.waiter_count(), |queue| queue.ready_count())
     }
 
-    /// Returns whether the waiting attempts have reached their memory limit.
+    /// Returns whether the waiting reservation requests have reached the limit that bounds their memory use.
     pub(crate) fn is_attempt_queue_full(&self) -> bool {
         self.batch_queue
             .as_ref()
             .map_or(self.waiting_count() >= WAITING_ATTEMPTS_MAX, |queue| queue.is_full())
     }
 
-    /// Returns whether the checkout queue is so long that holds could expire while their requests wait.
+    /// Returns whether the checkout queue is so long that reservations could expire before they are paid.
     pub(crate) fn is_checkout_backlogged(&self) -> bool {
         self.checkout_pool.waiter_count() > CHECKOUT_QUEUE_MAX
     }

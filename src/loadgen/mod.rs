@@ -1,13 +1,12 @@
 //! HTTP load generator that simulates buyers, shared by `flashsale demo` and `flashsale rehearse`.
 //!
-//! An attempt is one reservation request, including its retries. A hold is an unpaid reservation.
-//!
-//! The [`generator`] runs on its own thread, and the caller supplies the arrival schedule. [`attempt`]
-//! requests a reservation, and [`checkout`] follows a granted hold to its end. Afterwards, [`verification`]
-//! compares the acknowledged results with the cluster's state, and [`report`] formats the outcome. If buyers
-//! must first pass a queue (waiting room) or win a draw (lottery), [`queue_or_draw`] simulates each buyer until they
-//! have a hold. [`schedule`] is the open-loop arrival schedule, and [`batch`] sends many attempts per
-//! request.
+//! The [`generator`] runs on its own thread, and the caller decides when buyers arrive.
+//! - [`schedule`] computes open-loop arrival times.
+//! - [`attempt`] sends one reservation request, and [`batch`] sends many in one HTTP request.
+//! - [`queue_or_draw`] simulates buyers who must first pass a queue (waiting room) or win a lottery draw.
+//! - [`checkout`] follows a granted reservation until it is paid, cancelled or expired.
+//! - [`verification`] compares the acknowledged results with the cluster's state after the run.
+//! - [`report`] formats the results.
 
 mod attempt;
 mod batch;

@@ -1,4 +1,4 @@
-//! The options that `demo` and `rehearse` share.
+//! The command-line options that the load-generating commands `demo` and `rehearse` share.
 
 use super::Error;
 
@@ -22,7 +22,7 @@ pub(crate) struct BatchArgs {
 }
 
 impl BatchArgs {
-    /// Returns the batch size, or `None` to send each attempt in its own request.
+    /// Returns the batch size, or `None` to send each reservation attempt in its own HTTP request.
     pub(crate) fn size(self) -> Option<usize> {
         self.batch
     }

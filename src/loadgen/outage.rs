@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-/// How long after the outage requests are still excluded from the latency statistics.
+/// Requests sent within this time after the outage are still excluded from the latency statistics.
 const RECOVERY_PERIOD: Duration = Duration::from_secs(1);
 
 /// The timestamps of an outage, each set once when it is observed.
@@ -26,7 +26,8 @@ impl LeaderOutage {
         let _ = self.exited_at.set(Instant::now());
     }
 
-    /// Records a definite response to a request last sent at `sent_at`.
+    /// Records that a request was granted or refused. `sent_at` is when it was last sent. The first such
+    /// request that was sent after the leader exited ends the outage.
     pub(crate) fn record_response(&self, sent_at: Instant, now: Instant) {
         if self.recovered_at.get().is_none()
             && self.exited_at.get().is_some_and(|exited_at| sent_at > *exited_at)
@@ -50,14 +51,14 @@ impl LeaderOutage {
         self.recovered_at.get().is_some()
     }
 
-    /// Returns whether a request overlapped the outage or the `RECOVERY_PERIOD` period after it.
+    /// Returns whether a request overlapped the outage or the `RECOVERY_PERIOD` after it.
     pub(crate) fn overlaps(&self, sent_at: Instant, done_at: Instant) -> bool {
         let is_after_recovery_period =
             self.recovered_at.get().is_some_and(|recovered_at| sent_at > *recovered_at + RECOVERY_PERIOD);
         self.started_before(done_at) && !is_after_recovery_period
     }
 
-    /// Returns the time from the kill to the new leader's first definite response.
+    /// Returns the time from the kill until the new leader first granted or refused a request.
     pub(crate) fn duration(&self) -> Option<Duration> {
         Some(self.recovered_at.get()?.duration_since(*self.killed_at.get()?))
     }

@@ -1,4 +1,4 @@
-//! A bounded pool of failover clients.
+//! A bounded pool of the load generator's HTTP clients. Each client can fail over to another node.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -16,7 +16,7 @@ pub(crate) struct ClientPool {
     waiters: Cell<usize>,
     /// Idle clients, reused in LIFO order to keep the number of open connections low.
     idle_clients: RefCell<Vec<FailoverClient>>,
-    /// The number of clients created. It assigns each new client its first node, round-robin.
+    /// The number of clients created. New clients use this number to choose their first node, round-robin.
     client_count: Cell<usize>,
 }
 

@@ -1,4 +1,4 @@
-//! Live counters of a run, readable from other threads, and the progress bar that shows them.
+//! Live counters of a load test, and the progress bar that shows them.
 
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -10,7 +10,7 @@ use super::outage::LeaderOutage;
 
 const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The progress of a run, as observed by its clients.
+/// The progress of a load test, as observed by its simulated buyers. Other threads may read it.
 #[derive(Debug, Default)]
 pub(crate) struct LoadProgress {
     /// Completed reservation requests.
@@ -22,7 +22,7 @@ pub(crate) struct LoadProgress {
     /// Units with a payment in progress.
     pub(crate) units_in_payment: SharedCounter,
     pub(crate) sold_units: SharedCounter,
-    /// Arrivals so far, excluding buyers who return to try again.
+    /// Buyers who have arrived so far. A buyer who returns to try again is not counted twice.
     pub(crate) arrivals: SharedCounter,
 }
 
@@ -47,8 +47,8 @@ impl LoadProgress {
     }
 }
 
-/// Draws the progress bar on stderr, if it is a terminal, until the future is dropped. `total` is the expected
-/// number of arrivals.
+/// Draws the progress bar on stderr, if it is a terminal, until the future is dropped. `total` is the
+/// expected number of buyer arrivals.
 pub(crate) async fn show_progress(total: u64, progress: &LoadProgress, outage: &LeaderOutage) -> Infallible {
     let bar = ProgressBar::new(total);
     let style = ProgressStyle::with_template("{bar:32} {pos}/{len} buyers  {msg}");

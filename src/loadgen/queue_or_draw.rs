@@ -1,5 +1,5 @@
 //! Simulated buyers for a sale with a queue (waiting room) or a draw (lottery), and a record of the responses
-//! that they get. "Access" is the way in which buyers get to reserve.
+//! that they get.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -12,7 +12,7 @@ use super::attempt;
 use super::buyer::BuyerAttempt;
 use super::generator::LoadGenerator;
 
-/// The interval at which the front of a waitlist polls for offers.
+/// The shortest interval at which a buyer polls a waitlist entry or a draw entry.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// One in this many winners of a draw has no valid card, and so fails to pay.
 const WINNERS_PER_INVALID_CARD: u64 = 10;
@@ -23,8 +23,8 @@ pub(crate) struct QueueOrDrawStats {
     /// The buyers who joined the queue or entered the draw, by id.
     pub(crate) buyers: BTreeMap<String, EntrantRecord>,
     pub(crate) polls: u64,
-    /// The draw's commitment (the hash of its entries and stock), if it was seen before the random value that
-    /// decides the draw was due.
+    /// The hash of the draw's entries and stock, as published by the cluster. It is recorded only if it was
+    /// seen before the random value that decides the draw was due.
     pub(crate) commitment: Option<String>,
     /// Responses that a correct cluster does not give, such as reporting that a queued buyer has no place.
     pub(crate) violations: Vec<String>,
@@ -37,7 +37,7 @@ pub(crate) struct EntrantRecord {
     pub(crate) ticket: Option<String>,
     /// Whether the queue admitted the buyer, or the buyer won the draw.
     pub(crate) was_admitted_or_won: bool,
-    /// Whether the waitlist offered the buyer a hold.
+    /// Whether the waitlist reserved units for the buyer.
     pub(crate) has_offer: bool,
 }
 
@@ -51,9 +51,10 @@ struct EntryResponse {
     reservation_id: Option<String>,
 }
 
-/// A buyer who goes through a queue or draw. The product's id is also the name of its group.
+/// A buyer who goes through a queue or draw. Queues and draws belong to product groups, and the load
+/// generator's product id is also its group id.
 ///
-/// The `use_*` methods return `Some` only if the draw or the waitlist gave the buyer a hold.
+/// The `buy_via_*` methods return `Some` only if the draw or the waitlist reserved units for the buyer.
 pub(crate) struct QueueOrDrawBuyer {
     generator: Rc<LoadGenerator>,
     attempt: BuyerAttempt,
@@ -87,14 +88,14 @@ impl QueueOrDrawBuyer {
             let response = attempt::reserve(&self.generator, self.attempt).await?;
             (response.str_field("code") == Some("sold_out")).then_some(())?;
             self.attempt = self.attempt.next_attempt()?;
-            // The waitlist refuses a buyer if a unit has just become available.
+            // The waitlist refuses a buyer if a unit has just become available. Then try to reserve again.
             if self.join(&self.waitlist_path(), "{}").await.is_some() {
                 return self.await_offer().await;
             }
         }
     }
 
-    /// Enters the draw, and reads the result once `draw_done` completes. A loser waits for an offer.
+    /// Enters the draw, and reads the result once `draw_done` completes. A loser then polls the waitlist.
     pub(crate) async fn buy_via_draw(mut self, draw_done: impl Future<Output = ()>) -> Option<()> {
         let product = &self.generator.workload.product;
         let path = format!("/v1/groups/{product}/draw/entries");
@@ -102,7 +103,7 @@ impl QueueOrDrawBuyer {
         self.record_join(entry.ticket);
         draw_done.await;
         entry = self.poll(&path).await?;
-        // This node's replica can be behind the one that reported the end of the draw.
+        // Keep polling, because the node that responds may lag behind the node that reported the draw's end.
         while entry.status == "entered" {
             self.sleep_unless_sale_ends(POLL_INTERVAL).await.then_some(())?;
             entry = self.poll(&path).await?;
@@ -121,8 +122,8 @@ impl QueueOrDrawBuyer {
         Some(())
     }
 
-    /// Polls the waitlist until it offers a hold, and starts the checkout. Gives up after one last poll when
-    /// the sale has ended.
+    /// Polls the waitlist until it has reserved units for the buyer, and starts the checkout. Gives up after
+    /// one last poll when the sale has ended.
     async fn await_offer(&self) -> Option<()> {
         let mut is_sale_on = true;
         loop {

@@ -1,6 +1,4 @@
 //! The final report of a load generator run. Its JSON field names are a stable interface.
-//!
-//! An attempt is one reservation request, including its retries. A hold is an unpaid reservation.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -22,9 +20,12 @@ pub(crate) struct LoadReport {
     stock: u64,
     buyers: u64,
     seed: u64,
+    /// The number of reservation requests. A request and its retries count as one attempt.
     attempts: u64,
     granted: u64,
+    /// The number of refused attempts, by error code.
     refused: BTreeMap<String, u64>,
+    /// The number of attempts whose outcome the client never learned.
     unknown: u64,
     #[serde(flatten)]
     totals: SalesTotals,
@@ -36,7 +37,7 @@ pub(crate) struct LoadReport {
     killed_node: Option<u64>,
     grants_before_kill: u64,
     grants_after_kill: u64,
-    /// Time from the kill to the new leader's first definite response.
+    /// Time from killing the leader until the new leader first granted or refused a request.
     failover_ms: Option<u64>,
     seconds: f64,
     /// The part of `seconds` in which new buyers were arriving.
@@ -52,8 +53,8 @@ pub(crate) struct LoadReport {
     latency_ms: LatencyPercentiles,
     /// Reservation requests included in the latencies.
     measured: u64,
-    /// Reservation requests excluded from the latencies because they overlapped the time between the kill and
-    /// one second after the new leader's first response.
+    /// Reservation requests excluded from the latencies because they overlapped the outage. The outage is
+    /// counted from the kill until one second after the new leader's first response.
     excluded: u64,
     audit: VerificationReport,
 }
@@ -65,7 +66,7 @@ struct BatchReport {
     requests: u64,
 }
 
-/// Totals read from the cluster or the provider after a run.
+/// Totals read from the cluster or the payment provider after a run.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(crate) struct SalesTotals {
     /// Units sold.
@@ -81,13 +82,13 @@ pub(crate) struct SalesTotals {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RunConditions {
     pub(crate) buyers: u64,
-    /// The number of faults injected at the provider, known only if it is the built-in simulator.
+    /// The number of faults injected at the payment provider. It is known only for the built-in simulator.
     pub(crate) provider_faults: Option<u64>,
     pub(crate) killed_node: Option<u64>,
 }
 
-/// Latencies in milliseconds, from a reservation request's scheduled time or first send to its definite
-/// response.
+/// Latencies of reservation requests in milliseconds. A latency starts at the request's scheduled time, or at
+/// its first send if it has no schedule. It ends when the request is granted or refused.
 #[derive(Debug, Serialize)]
 struct LatencyPercentiles {
     p50: f64,
@@ -203,7 +204,7 @@ impl fmt::Display for LoadReport {
         }
         write!(f, "granted    {}", self.granted)?;
         match self.granted.saturating_sub(sold) {
-            // In a run without payments every hold is unpaid, so the count is omitted.
+            // If nothing was sold, every reservation is unpaid, so the unpaid count is omitted.
             unpaid @ 1.. if sold > 0 => writeln!(f, ", {unpaid} of which were not paid")?,
             _ => writeln!(f)?,
         }

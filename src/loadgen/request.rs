@@ -25,7 +25,8 @@ impl RawRequest {
 /// Builds requests from the parts that are fixed for a workload.
 pub(super) struct RequestFactory {
     reservations_path: String,
-    /// The JSON prefix of every attempt in a batch. It ends just before the number in the buyer's id.
+    /// The JSON prefix of every reservation request in a batch. It ends just before the number in the buyer's
+    /// id.
     attempt_json_prefix: String,
     /// Header lines included in every request.
     headers: String,
@@ -62,7 +63,8 @@ impl RequestFactory {
         self.build("POST", &self.reservations_path, buyer, &headers, "{\"quantity\":1}")
     }
 
-    /// Builds a batch of attempts for one unit each, with the buyer ids and keys of [`RequestFactory::reserve`].
+    /// Builds a batch of reservation requests for one unit each. The buyer ids and idempotency keys are the
+    /// same as in requests built by [`RequestFactory::reserve`].
     pub(super) fn reserve_batch(&self, attempts: impl ExactSizeIterator<Item = BuyerAttempt>) -> RawRequest {
         let mut body = String::with_capacity(self.estimate_batch_bytes(attempts.len()));
         body.push_str(r#"{"attempts":["#);
@@ -81,7 +83,7 @@ impl RequestFactory {
         self.batch_request(&body)
     }
 
-    /// Returns a slight overestimate of the body length of a batch of `count` attempts.
+    /// Returns a slight overestimate of the body length of a batch of `count` reservation requests.
     pub(super) fn estimate_batch_bytes(&self, count: usize) -> usize {
         count * (self.attempt_json_prefix.len() + 64)
     }

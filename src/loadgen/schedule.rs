@@ -16,9 +16,9 @@ use super::progress::per_second;
 use super::stats::ClientStats;
 use crate::output;
 
-/// Interval between groups of arrivals.
+/// How often the scheduler wakes to start the requests that are due.
 const TICK_INTERVAL: Duration = Duration::from_millis(1);
-/// Scheduling lag above which the load generator distorts the measured latencies.
+/// A warning is printed if a request starts later than this, because the lag inflates the measured latencies.
 const LAG_WARNING_MS: u64 = 50;
 
 #[derive(Clone, Debug)]
@@ -26,25 +26,26 @@ pub(crate) struct ArrivalSchedule {
     /// Reservation requests per second.
     pub(crate) attempts_per_sec: u64,
     pub(crate) attempts: u64,
-    /// The numbers of the buyers, which are used in rotation.
+    /// The range of buyer numbers. Requests cycle through these buyers.
     pub(crate) buyer_numbers: Range<u64>,
-    /// Cancelled to stop further arrivals.
+    /// Cancelling this token stops the schedule from starting more requests.
     pub(crate) stop: CancellationToken,
 }
 
 /// How well the load generator and the cluster kept up with a schedule.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(super) struct RateReport {
-    /// Scheduled attempts per second.
+    /// Scheduled requests per second.
     pub(super) offered: u64,
-    /// Served attempts per second, measured from the first scheduled arrival to the last result.
+    /// Served requests per second, measured from the first request's scheduled time to the last result.
     pub(super) achieved: u64,
-    /// The longest time by which the load generator itself was late for an arrival.
+    /// The longest time by which the load generator itself was late in starting a request.
     lag_ms: u64,
 }
 
 impl ArrivalSchedule {
-    /// Sends all reservation requests, then waits until each granted hold is paid, cancelled or expired.
+    /// Sends all reservation requests, then waits until each granted reservation is paid, cancelled or
+    /// expired.
     pub(crate) async fn run_to_completion(self, generator: &Rc<LoadGenerator>) {
         self.run_arrivals(generator).await;
         generator.arrivals_done.cancel();
@@ -53,15 +54,16 @@ impl ArrivalSchedule {
         }
     }
 
-    /// Sends all reservation requests, waits for their results, and ends the arrival phase.
+    /// Sends all reservation requests, waits for their results, and records the achieved rate. Does not wait
+    /// for the payments.
     pub(crate) async fn run_arrivals(&self, generator: &Rc<LoadGenerator>) {
         let started_at = Instant::now();
         let (arrived, lag) = self.send_attempts(generator, started_at).await;
         while generator.progress.completed_attempts.get() < generator.progress.arrivals.get() {
             tokio::time::sleep(TICK_INTERVAL).await;
         }
-        // Measure at least until the next arrival would have been due. Otherwise a short run could report a
-        // higher rate than was offered.
+        // Measure at least until the next request would have been due. Otherwise a short run could report a
+        // higher rate than was scheduled.
         let elapsed = Instant::now().max(self.scheduled_at(started_at, arrived)) - started_at;
         let mut stats = generator.stats.borrow_mut();
         stats.end_arrival_phase();

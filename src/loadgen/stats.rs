@@ -1,7 +1,4 @@
 //! Results and latencies as observed by the load generator's clients.
-//!
-//! An attempt is one reservation request, including its retries. A hold is an unpaid reservation. The outage
-//! lasts from the demo's kill of the leader to the new leader's first response.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -18,30 +15,33 @@ const LATENCY_MAX_MICROS: u64 = 60_000_000;
 /// The responses that the clients received during a run.
 #[derive(Debug)]
 pub(crate) struct ClientStats {
+    /// Number of completed reservation requests. A request and its retries count once.
     pub(super) attempts: u64,
     pub(super) grants_before_kill: u64,
     pub(super) grants_after_kill: u64,
     /// Reservation requests completed in each second since the start.
     attempts_by_second: Vec<u64>,
-    /// Refusal counts by problem code.
+    /// Refusal counts by the error code in the response.
     pub(super) refusals_by_code: BTreeMap<String, u64>,
     pub(super) unknown_outcomes: u64,
-    /// Attempts that were not sent, or that ended with no response, a 429 or a 5xx.
+    /// Reservation requests that were not sent, or that ended with no response, a 429 or a 5xx.
     pub(super) unserved_attempts: u64,
-    /// Number of batch requests sent, including batches that retry attempts.
+    /// Number of batch requests sent, including retries. A batch request carries many reservation requests.
     pub(super) batches: u64,
-    /// The offered and achieved request rates, set when an open-loop schedule ends.
+    /// The offered and achieved request rates. Set only if buyers arrived on a fixed schedule, once that
+    /// schedule ends.
     pub(super) rate: Option<RateReport>,
     /// Latencies of reservation requests in microseconds.
     pub(super) latency: Histogram<u64>,
-    /// Number of attempts left out of `latency` because they overlapped the outage.
+    /// Number of reservation requests left out of `latency` because they overlapped the outage that follows
+    /// when the demo kills the shard leader.
     pub(super) excluded_latencies: u64,
     pub(super) holds: Vec<HoldRecord>,
     pub(super) declined_cards: u64,
     /// Results of the buyers who go through a queue, a waitlist or a draw (lottery).
     pub(crate) queue_or_draw: QueueOrDrawStats,
     pub(crate) started_at: Instant,
-    /// The number of reservation requests and the time at the end of the arrival phase.
+    /// When new buyers stopped arriving: the number of reservation requests completed by then, and the time.
     pub(super) arrivals_end: Option<(u64, Instant)>,
     pub(super) finished_at: Instant,
 }
@@ -70,7 +70,8 @@ impl ClientStats {
         }
     }
 
-    /// Counts a completed reservation request, and records its latency unless it overlapped the outage.
+    /// Counts a completed reservation request, and records its latency unless the request overlapped
+    /// `outage`.
     pub(super) fn record_attempt(&mut self, sent_at: Instant, done_at: Instant, outage: &LeaderOutage) {
         self.attempts += 1;
         self.count_by_second(done_at);
@@ -107,7 +108,7 @@ impl ClientStats {
         }
     }
 
-    /// Returns the buyer of each acknowledged hold.
+    /// Returns the buyer of each reservation that the cluster granted.
     pub(crate) fn buyers_with_holds(&self) -> impl Iterator<Item = &str> {
         self.holds.iter().map(|hold| hold.buyer.as_str())
     }
@@ -125,7 +126,7 @@ impl ClientStats {
     }
 }
 
-/// An acknowledged hold.
+/// A hold (an unpaid reservation) that the cluster granted, and how it ended.
 #[derive(Clone, Debug)]
 pub(super) struct HoldRecord {
     pub(super) reservation: String,

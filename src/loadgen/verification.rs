@@ -1,4 +1,4 @@
-//! Checks every node's state against what the clients were told about their holds (reservations) and orders.
+//! Checks, after a load test, that every node has the holds (reservations) and orders that it acknowledged.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 const HOLD_CHECK_CONCURRENCY: usize = 32;
 
-/// A node's name and a client for that node alone.
+/// A node's name and an API client that sends requests only to that node.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeToVerify {
     /// The name used in messages.
@@ -36,7 +36,7 @@ pub(crate) struct VerificationReport {
     pub(crate) unreachable_errors: Vec<String>,
     /// The number of acknowledged holds that were checked.
     pub(super) holds: usize,
-    /// The number of orders placed by this run's buyers.
+    /// The number of orders placed by this load test's buyers.
     pub(crate) orders: u64,
 }
 
@@ -49,7 +49,7 @@ impl VerificationReport {
 }
 
 /// Verifies every reachable node, giving lagging nodes time to catch up. With `expect_sold_out`, also
-/// requires one order per unit.
+/// requires as many orders as there were units in stock.
 pub(crate) async fn verify(
     workload: &Workload,
     nodes: &[NodeToVerify],
@@ -166,8 +166,8 @@ async fn check_hold(api: &ApiClient, hold: &HoldRecord) -> Result<Option<String>
     }))
 }
 
-/// Checks that no acknowledged order is missing, no buyer exceeds the limit and, with `expect_sold_out`,
-/// there is one order per unit.
+/// Checks that no acknowledged order is missing and that no buyer bought more than `max_per_buyer` units.
+/// With `expect_sold_out`, also requires as many orders as there were units in stock.
 fn check_orders(
     workload: &Workload,
     orders: &[Order],

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::config::Secret;
 
-/// The [`Workload::think_time_max`] of a run at full speed.
+/// The usual value of [`Workload::think_time_max`]. A demo that is paced for viewers sets its own.
 pub(crate) const THINK_TIME_MAX: Duration = Duration::from_millis(60);
 
 /// The product under test and the behavior of its buyers.
@@ -20,11 +20,11 @@ pub(crate) struct Workload {
     pub(crate) behavior: BuyerBehavior,
     /// The prefix that identifies this run's buyer ids.
     pub(crate) buyer_prefix: String,
-    /// The service token, if the cluster requires it for requests on behalf of buyers.
+    /// The bearer token that lets the generator act for buyers, if the cluster requires one.
     pub(crate) token: Option<Secret>,
     /// The seed for the buyers' random choices.
     pub(crate) seed: u64,
-    /// Maximum reservation requests in flight across all nodes, without batches.
+    /// Maximum number of single (unbatched) reservation requests in flight across all nodes.
     pub(crate) concurrency: usize,
     /// Maximum number of reservation attempts in a batch request. `None` sends each attempt in its own
     /// request.

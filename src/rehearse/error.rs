@@ -1,4 +1,4 @@
-//! Load test errors.
+//! Errors of `flashsale rehearse`, which runs a load test against a cluster.
 
 use std::time::Duration;
 

@@ -1,6 +1,7 @@
 //! `flashsale rehearse`: an open-loop load test of a running cluster.
 //!
-//! [`run`](mod@run) sequences the steps, and the [load generator](crate::loadgen) sends buyers at a fixed rate.
+//! [`run`](mod@run) sets up the test and reports its results. The [load generator](crate::loadgen) starts
+//! simulated buyers at a fixed rate.
 
 mod error;
 mod product_copy;

@@ -1,4 +1,4 @@
-//! The temporary product that `rehearse --copy` sells instead of the real one.
+//! The temporary product that the load test `flashsale rehearse --copy` sells instead of the real one.
 
 use std::time::{Duration, SystemTime};
 
@@ -8,14 +8,14 @@ use super::Error;
 use crate::client::{self, ApiClient, ApiRequest};
 use crate::output;
 
-/// Time from the test's planned end until the copy's sale closes. Closing protects against a copy that is
-/// never archived.
+/// Time from the test's planned end until the copy's sale closes. The closing time takes the copy off sale
+/// even if the test fails to archive it.
 const CLOSE_MARGIN: Duration = Duration::from_secs(600);
 
 /// A product that is on sale immediately, with the price, stock and limits of the original product.
 pub(super) struct ProductCopy {
-    /// The copy's id. A product's group is the part of its id before the first dot, so the copy is in its own
-    /// group and shares no per-buyer limit with the original.
+    /// The copy's id. Products whose ids match up to the first dot can share a per-buyer limit. This id is
+    /// random and has no dot, so the copy shares no limit with the original.
     pub(super) id: String,
     body: Value,
 }
@@ -44,7 +44,8 @@ impl ProductCopy {
             "lanes": original["lanes"],
             "hold_seconds": original["hold_seconds"],
             "closes_at": humantime::format_rfc3339_seconds(closes_at).to_string(),
-            // The copy is public. With external payment, a real buyer who finds it cannot pay for it.
+            // The copy is public. In the "external" mode only the merchant can confirm a payment, so a real
+            // buyer who finds the copy cannot pay for it.
             "payment": if will_pay { "provider" } else { "external" },
         });
         Ok(ProductCopy { id: format!("rehearsal-{}", uuid::Uuid::new_v4().simple()), body })

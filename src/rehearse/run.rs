@@ -1,4 +1,4 @@
-//! The steps of a load test. An attempt is one reservation request; a hold is an unpaid reservation.
+//! `flashsale rehearse` load-tests a product on a running cluster, verifies the outcome and prints a report.
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
@@ -16,10 +16,10 @@ use crate::loadgen::{
 use crate::output;
 use crate::signals::ShutdownSignals;
 
-/// Maximum reservation requests in flight. Each request needs a connection, and the open file limit is often
-/// 1,024.
+/// Maximum reservation requests in flight. Each needs a connection, so this stays well below the common limit
+/// of 1,024 open files.
 const CONCURRENT_REQUESTS_MAX: usize = 500;
-/// How long pending captures may take to finish after the test.
+/// How long to wait after the test for the payment provider to capture the remaining card payments.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Load-tests a product on a running cluster and prints a report.
@@ -39,8 +39,8 @@ pub(crate) struct Args {
     /// The product's id.
     #[arg(long, value_name = "ID")]
     product: String,
-    /// Use a temporary, open copy of the product, for example of a scheduled one, and archive it afterwards. The product
-    /// itself is only read. Requires an admin token.
+    /// Test a temporary copy of the product that is on sale at once, even if the product's own sale has not
+    /// started. The copy is archived afterwards. The product itself is only read. Requires an admin token.
     #[arg(long)]
     copy: bool,
     /// The number of distinct buyers, reused in rotation [default: one per attempt].
@@ -118,9 +118,9 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     Err(Error::NotArchived { id: copy.id, reason: reason.to_string() })
 }
 
-/// Prints a note if the product is sold through a queue (waiting room) or a draw (lottery), because the
-/// test's buyers join neither. Prints nothing if the cluster reports no mode, as an older release or a
-/// cluster that is being upgraded does.
+/// Prints a note if the product is sold through a waiting queue or a lottery draw, because the test's buyers
+/// join neither. Prints nothing if the cluster cannot say how the product is sold, for example because it
+/// runs an older release or is being upgraded.
 async fn warn_about_access_mode(api: &ApiClient, args: &Args) {
     let id = &args.product;
     let Ok(product) = id.parse::<engine::ProductId>() else { return };
@@ -209,7 +209,7 @@ async fn prepare_workload(
         ));
     }
     let workload = build_workload(args, &product)?;
-    // Check that the token has the role needed for the final audit.
+    // Fail now if the token lacks the role that the audit after the test needs.
     api.call(ApiRequest::get("/v1/cluster")).await?;
     let buyer = format!("{}-0", workload.buyer_prefix);
     match buyer_api.call(ApiRequest::get("/v1/payment-config").header("Buyer-Id", buyer)).await {
@@ -272,8 +272,8 @@ fn build_workload(args: &Args, product: &Product) -> Result<Workload, Error> {
     })
 }
 
-/// Runs the load generator on its own thread and the progress bar on the current thread. The first signal
-/// stops arrivals; the second aborts.
+/// Runs the load generator on its own thread and the progress bar on the current thread. The first shutdown
+/// signal stops new buyers from arriving; the second aborts the test.
 async fn run_load(
     workload: &Workload,
     buyer_api: &ApiClient,

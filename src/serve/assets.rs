@@ -1,4 +1,5 @@
-//! Embeds the built web pages. They are committed in `web/dist`, so building the binary does not need Node.
+//! Embeds the web pages' compiled files in the binary. The files are committed in `web/dist`, so building the
+//! binary does not need Node.js.
 
 use gateway::Assets;
 

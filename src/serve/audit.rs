@@ -1,7 +1,7 @@
 //! The cluster audit: checks each replica's counts and payments, and that the replicas agree.
 //!
-//! A product's stock can be split into lanes, one per shard. The report merges a product's lanes into one
-//! row.
+//! A product's stock can be split into lanes, one per shard. The audit's report merges a product's lanes into
+//! one row.
 
 mod collect;
 mod lanes;
@@ -76,7 +76,8 @@ fn build_report(shard_reports: &[ShardReports]) -> AuditReport {
     AuditReport { ok, violations, reached, not_reached, products, shards, payments }
 }
 
-/// Sums payments and alarms over the shards, using each shard's replica with the highest applied index.
+/// Sums the payment totals and alarms (payments that need an operator's attention) over the shards. Uses each
+/// shard's replica with the highest applied index.
 fn sum_payments(shard_reports: &[ShardReports]) -> PaymentAudit {
     let (mut totals, mut alarms) = (PaymentStats::default(), OpenAlarms::default());
     for (_, latest) in shard_reports.iter().filter_map(ShardReports::latest_audit) {

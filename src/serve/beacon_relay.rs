@@ -1,4 +1,5 @@
-//! Fetches rounds of the randomness beacon, which decide draws (lotteries), from drand's HTTP relays.
+//! Fetches random values for lottery draws from the HTTP relays of drand, a public randomness beacon. The
+//! beacon publishes one signature per numbered round.
 
 use std::sync::Arc;
 
@@ -50,7 +51,7 @@ impl HttpRelay {
         }
     }
 
-    /// Uses a blocking thread, because loading the root certificates reads many files.
+    /// Builds the client on a blocking thread, because loading the root certificates reads many files.
     async fn build_client(&self) -> Result<Client, String> {
         let (url, proxy) = (self.url.clone(), self.proxy.clone());
         let client = tokio::task::spawn_blocking(move || outbound::client([&url], proxy.as_ref())).await;

@@ -82,8 +82,8 @@ impl CaptchaClient {
         }))
     }
 
-    /// Builds the request. Turnstile repeats its result for a token if the `idempotency_key` is the same;
-    /// other services do not support that field.
+    /// Builds the request. A token is single-use, but Turnstile repeats its verdict for a retry with the same
+    /// `idempotency_key`. Other services do not support that field.
     fn build_request(&self, token: &str, idempotency_key: Uuid) -> RequestBuilder {
         let mut form = form_urlencoded::Serializer::new(String::new());
         form.append_pair("secret", self.config.secret.expose()).append_pair("response", token);
@@ -98,7 +98,7 @@ impl CaptchaClient {
     async fn verify_token(&self, token: &str, idempotency_key: Uuid) -> Result<bool, String> {
         let request = self.build_request(token, idempotency_key).timeout(REQUEST_TIMEOUT);
         let (status, body) = outbound::send_with_response_limit(request, RESPONSE_BYTES_MAX).await?;
-        // Error codes can come with any status.
+        // Parse the body whatever the HTTP status is, because error codes can come with any status.
         let response: SiteVerifyResponse =
             serde_json::from_slice(&body).map_err(|_| format!("unexpected response with status {status}"))?;
         let codes = response.error_codes.as_deref().unwrap_or_default();

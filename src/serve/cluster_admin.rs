@@ -1,4 +1,5 @@
-//! The gateway's operator backend: cluster status, audit, membership changes, snapshots and readiness.
+//! Implements the operations behind the HTTP admin API: cluster status, audits, membership changes, backup
+//! downloads and the readiness check.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +26,8 @@ pub(super) struct NodeClusterAdmin {
     pub(super) node: Arc<Node>,
     /// The advertised HTTP address of each configured node.
     pub(super) http_addresses: BTreeMap<u64, String>,
-    /// Limits this node to one audit at a time, because each recounts the whole state of every replica.
+    /// Limits this node to one audit at a time, because an audit recounts the stock, reservations, orders and
+    /// payments on every replica.
     pub(super) audit_permit: Semaphore,
     /// Whether this node is shutting down.
     pub(super) is_draining: Arc<AtomicBool>,
@@ -98,8 +100,8 @@ impl ClusterAdmin for NodeClusterAdmin {
         to_shard_snapshot(shard, self.node.download_snapshot(ShardId(shard), deadline.into()).await)
     }
 
-    /// Takes a cut: simultaneous snapshots of the shards that share a product's stock. Returns the snapshots'
-    /// names. The caller must check that the snapshots agree on the stock moved between the shards.
+    /// Takes simultaneous snapshots of the shards that share a product's stock, and returns the snapshots'
+    /// names. The caller must check that the snapshots agree on the stock transferred between the shards.
     async fn take_consistent_cut(&self) -> Result<ConsistentCut, SnapshotExportError> {
         let captures = self.node.take_consistent_cut().await.map_err(|error| {
             tracing::warn!(%error, "cannot take a cut across lanes");
@@ -169,9 +171,10 @@ impl ClusterAdmin for NodeClusterAdmin {
         if !self.was_ready.load(Ordering::Acquire) && !self.node.is_remote_cache_loaded() {
             return Err("this node is loading the products of the shards that it does not hold".into());
         }
-        // After a process pause, such as a VM suspend, new requests are timestamped with the start of the
-        // pause. A leader elected since then rejects them. Check this only at startup: an overloaded machine
-        // pauses often, and must not stay unready.
+        // Just after a process pause, such as a VM suspend, new requests are timestamped with the start of
+        // the pause. A leader that was elected during the pause would reject them as too old, so the node is
+        // not ready yet. This applies only at startup, because an overloaded machine pauses often and must
+        // not stay unready.
         if !self.was_ready.load(Ordering::Acquire) && self.node.was_recently_paused() {
             return Err("this node paused during startup and will be ready in a second".into());
         }

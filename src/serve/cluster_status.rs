@@ -1,5 +1,5 @@
-//! Builds the cluster status from the replicas' reports, the shards' Raft memberships and the layout (the
-//! cluster's replicated list of nodes).
+//! Builds the cluster status from three sources: the state that each replica reports, each shard's Raft
+//! membership, and the cluster layout (the replicated list of nodes).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,8 +13,8 @@ use gateway::backend_api::{
 use node::{ChangeProgress, Node, ReplaceStage, ReplicaReport, Role};
 use raft::members::Members;
 
-/// Maximum wait for the layout. Operators need the status most during an outage, when the layout may be
-/// unreadable.
+/// Maximum wait for the cluster layout, after which the status is built without it. Operators need the status
+/// most during an outage, when the layout may be unreadable.
 const LAYOUT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns the status as seen by `node`. `configured_http` has the HTTP address of each configured node.
@@ -31,8 +31,8 @@ pub(super) async fn collect(node: &Node, configured_http: &BTreeMap<u64, String>
         .flat_map(|(_, reports)| reports.iter().map(|report| (report.node, report.pid)))
         .collect();
 
-    // Combine both sources. A node without replicas is only in the layout, and the new node of an unfinished
-    // replacement is only in the memberships.
+    // List the nodes from both the layout and the Raft memberships. A node without replicas is only in the
+    // layout. A node that is still replacing another node is only in the memberships.
     let layout_peers = layout
         .iter()
         .flat_map(|layout| &layout.nodes)

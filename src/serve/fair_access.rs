@@ -1,6 +1,6 @@
-//! The gateway's backend for queues (waiting rooms) and draws (lotteries). It reads their state locally,
-//! serves the proofs of draws, and checks signatures of the beacon (the public source of a draw's
-//! randomness).
+//! Gives the HTTP gateway access to this node's waiting rooms and lottery draws. The gateway can read their
+//! state, fetch the proof of a draw, and check a signature of the public randomness beacon that decides
+//! draws.
 
 use std::sync::Arc;
 

@@ -14,8 +14,8 @@ use crate::config::{self, Config};
 
 /// Builds the gateway's configuration.
 ///
-/// With `has_admin_listener`, operator routes are served only on that listener. `worker_runtimes` are the runtimes
-/// that serve connections in addition to the node's main thread.
+/// If `has_admin_listener` is set, the routes for operators are served only on the separate admin listener.
+/// `worker_runtimes` serve connections in addition to the node's main thread.
 pub(super) fn build(
     config: &Config,
     has_admin_listener: bool,

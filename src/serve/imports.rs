@@ -1,4 +1,4 @@
-//! Plans product imports for the console, with the same code as `flashsale product import`.
+//! Previews product imports for the web console, with the same code as `flashsale product import`.
 
 use std::fmt::Display;
 
@@ -11,16 +11,16 @@ use crate::product_input::{
     now, parse_decimal_separator, parse_stock_meaning, parse_time, provider_charge_limits,
 };
 
-/// Limits on an imported file. They are far below the command's limits, because a node shares its memory with
-/// a running sale.
+/// Limits on an imported file. They are far below those of `flashsale product import`, because the preview
+/// runs on a node and shares its memory with a running sale.
 const IMPORT_LIMITS: SizeLimits =
     SizeLimits { file_bytes: 16 << 20, expanded_bytes: 32 << 20, rows: 20_000, cells: 1_000_000 };
-/// Maximum number of products in a cluster that can preview an import. Planning copies every existing
+/// A preview is refused if the cluster has more products than this, because planning copies every existing
 /// product.
 const PRODUCTS_MAX: usize = 50_000;
 
-/// Text replacements, applied in order, that adapt `catalog`'s messages to the API. The original messages
-/// suggest command-line flags and commands.
+/// Text replacements, applied in order, that adapt the `catalog` crate's messages to the HTTP API. The
+/// original messages suggest command-line flags and commands.
 const MESSAGE_REPLACEMENTS: [(&str, &str); 20] = [
     ("pass --", "set --"),
     ("--stock-is total or --stock-is on-hand to set it", "--stock-is to total or on_hand to change it"),
@@ -158,8 +158,8 @@ mod tests {
         text.split_inclusive('\n').filter(|line| !line.trim_start().starts_with("//")).collect()
     }
 
-    /// Checks [`MESSAGE_REPLACEMENTS`] against `catalog`'s source. The messages are plain strings, so the compiler cannot
-    /// tell when a replacement no longer matches.
+    /// Checks [`MESSAGE_REPLACEMENTS`] against the `catalog` crate's source. The messages are plain strings,
+    /// so the compiler cannot tell when a replacement no longer matches.
     #[test]
     fn replacements_match_catalog_messages() {
         let mut text = source_code(&Path::new(env!("CARGO_MANIFEST_DIR")).join("catalog/src"));

@@ -1,4 +1,4 @@
-//! The gateway's backend for commands, queries and events.
+//! Implements [`Inventory`], through which the HTTP gateway submits commands, runs queries and reads events.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -79,7 +79,8 @@ impl Inventory for NodeInventory {
         deadline: Instant,
     ) -> Result<Result<ShardResponse, Refusal>, SubmitError> {
         let result = if matches!(query, Query::Order(..) | Query::Refund(_) | Query::Refunds { .. }) {
-            // Boxed so that it does not enlarge the future of reservation requests, which may query a product.
+            // Boxed to keep this function's future small. Reservation requests may call this function to
+            // query a product, so their futures contain it.
             Box::pin(self.node.request_with_archive(shard, ShardOp::Query(query), deadline.into())).await?
         } else {
             self.node.request(shard, ShardOp::Query(query), deadline.into()).await?
@@ -161,8 +162,8 @@ impl Inventory for NodeInventory {
             EventPosition::After(sequence) => sequence,
             EventPosition::Newest => {
                 let newest = self.node.applied_event_sequence(shard).await;
-                // A reader that skips to the newest event gets the earlier state from the list endpoints, so
-                // their cache must be refreshed.
+                // A client that skips to the newest event learns of earlier changes by listing reservations
+                // and orders. Those lists are cached, so invalidate them to include every skipped change.
                 self.lists.invalidate();
                 return Ok(EventPage { after: newest.map_err(read_error)?, events: Vec::new() });
             }

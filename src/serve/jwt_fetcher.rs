@@ -1,4 +1,5 @@
-//! Fetches the identity provider's public keys from a URL, which OpenID Connect discovery may supply.
+//! Fetches the identity provider's public keys for verifying JWTs. Their URL is either configured or found
+//! through OpenID Connect discovery.
 
 use std::time::Duration;
 
@@ -60,7 +61,8 @@ impl JwtKeyFetcher {
         Ok(JwtKeyFetcher { location: location.clone(), issuers: issuers.to_vec(), client, last_body: None })
     }
 
-    /// Fetches the keys. Returns `None` if they are unchanged, because replacing them empties the token cache.
+    /// Fetches the keys. Returns `None` if they are unchanged, so that the caller does not replace them.
+    /// Replacing the keys would empty the cache of verified JWTs.
     pub(super) async fn fetch(&mut self) -> Result<Option<KeySet>, FetchError> {
         let url = match &self.location {
             JwtKeyLocation::KeysUrl(url) => url.clone(),
@@ -76,7 +78,7 @@ impl JwtKeyFetcher {
         Ok(Some(keys))
     }
 
-    /// Returns the URL of the keys that the discovery document at `url` names.
+    /// Fetches the discovery document at `url` and returns its `jwks_uri`.
     async fn discover(&self, url: &Uri) -> Result<Uri, FetchError> {
         let document = serde_json::from_slice(&self.get(url).await?);
         let DiscoveryDocument { issuer, jwks_uri } =

@@ -31,6 +31,7 @@ pub(super) fn build_verifier(settings: &JwtConfig) -> JwtVerifier {
 /// Updates the verifier's keys while the node runs.
 pub(super) struct JwtKeyWatcher {
     source: Option<WatchedSource>,
+    /// The configured HS256 secrets. They are merged into every key set that is loaded.
     secrets: KeySet,
     fetches_succeeded: Counter,
     fetches_failed: Counter,

@@ -1,5 +1,5 @@
-//! Keeps a sale from stalling on page faults: prefaults memory (touches it in advance) at startup (ADR 7),
-//! and disables huge pages.
+//! Keeps a sale from stalling on page faults. This module prefaults memory (touches it in advance) at
+//! startup, and disables huge pages. See `docs/adr/0007-pages.md`.
 
 use std::hint::black_box;
 use std::os::unix::process::CommandExt;
@@ -12,16 +12,17 @@ use tracing::{info, warn};
 
 use crate::config::StorageConfig;
 
-/// The environment variable that, when set to [`NEVER_PURGE`], stops mimalloc from returning memory to the OS.
-/// mimalloc reads it before `main`; changing the option later requires unsafe code.
+/// Setting this environment variable to [`NEVER_PURGE`] stops mimalloc from returning memory to the OS.
+/// mimalloc reads it before `main`. Changing the option later needs unsafe code, so the process re-executes
+/// itself with the variable set.
 const PURGE_DELAY_VAR: &str = "MIMALLOC_PURGE_DELAY";
 const NEVER_PURGE: &str = "-1";
 /// One block size per mimalloc size class (small, medium, large, huge). Each class allocates from its own
 /// regions and fills the current one first. If only one size were prefaulted, a sale's first reservations
 /// would still allocate from untouched regions.
 const BLOCK_BYTES: [usize; 4] = [4 << 10, 32 << 10, 256 << 10, 2 << 20];
-/// Margin subtracted from the rlimits. They count reserved address space, and the allocator reserves this
-/// much at a time.
+/// Margin to subtract from `RLIMIT_AS` and `RLIMIT_DATA`. These limits count reserved address space, and
+/// mimalloc reserves this much at a time.
 const ADDRESS_SPACE_HEADROOM_BYTES: u64 = 1 << 30;
 
 /// If the configuration file at `path` enables prefaulting, re-executes the process so that mimalloc never
@@ -112,9 +113,9 @@ fn address_space_limit() -> u64 {
 
 /// Disables transparent huge pages for future page faults. Prefaulted huge pages are kept.
 ///
-/// Faulting in a huge page costs as much as faulting in 512 small pages. It can stall a batch of commands for
-/// 4.5 ms if the VM's host must allocate the memory first. A shard gains little from huge pages, because it
-/// waits on cache misses more than on TLB misses; see `docs/performance.md`.
+/// Faulting in a huge page costs as much as faulting in 512 small pages. In a VM, one such fault can stall
+/// request processing for 4.5 ms if the host must allocate the memory first. A shard gains little from huge
+/// pages, because it waits on cache misses more than on TLB misses; see `docs/performance.md`.
 pub(super) fn disable_huge_pages() {
     if let Err(error) = platform::current().disable_huge_pages() {
         warn!(%error, "cannot disable transparent huge pages; some batches may be slower");

@@ -1,5 +1,5 @@
-//! Compares the process's memory with its limit, so that the cluster stops taking holds before the operating
-//! system kills a node.
+//! Compares the process's memory usage with its limit, so that the cluster stops accepting reservations
+//! before the operating system kills a node.
 
 use std::time::Duration;
 
@@ -10,9 +10,9 @@ use tracing::{error, info, warn};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Usage at which a shortage starts, as a percentage of the limit. The remaining memory is for existing
-/// holds, their payments, and the pages that are copied during a snapshot.
+/// reservations, their payments, and the memory pages that are copied during a snapshot.
 const SHORTAGE_PERCENT: u64 = 90;
-/// Usage below which a shortage ends. The gap keeps the node from switching at every poll.
+/// Usage below which a shortage ends. It is lower than [`SHORTAGE_PERCENT`], so that the state does not flap.
 const RECOVERY_PERCENT: u64 = 85;
 
 pub(super) struct MemoryMonitor {
@@ -48,7 +48,8 @@ impl MemoryMonitor {
                     had_shortage = self.update(used_bytes, had_shortage);
                     node.set_memory_shortage(had_shortage);
                 }
-                // A read also fails while the process is out of file descriptors, so keep trying.
+                // Warn only once, and keep polling. The failure can be temporary, such as a lack of file
+                // descriptors.
                 Err(error) if !std::mem::replace(&mut has_warned, true) => {
                     warn!(%error, "cannot read this process's memory usage");
                 }

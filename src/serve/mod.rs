@@ -58,8 +58,8 @@ use crate::config::{self, Config, NodeSection as NodeSettings};
 use crate::tls::NodeCertificates;
 use crate::{outbound, signals};
 
-/// Interval between checks, at shutdown, that the worker for list queries has dropped its reference to the
-/// node.
+/// At shutdown, how often to check whether the task that lists reservations and orders has dropped its
+/// `Arc<Node>`.
 const NODE_RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Runs node `id` until SIGTERM or SIGINT, then shuts it down gracefully.
@@ -97,8 +97,9 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     let certificates = NodeCertificates::open(config, id).map_err(config::Error::from)?;
     let listeners = Listeners::bind(settings, config.nodes.len() == 1).await?;
     let memory_limit = memory::limit(config.limits.memory_bytes);
-    // Prefault (touch memory in advance) after binding, so that a duplicate process fails before it takes
-    // memory from the running node. Do it before loading the state, which uses that memory.
+    // Prefaulting touches memory in advance. Do it after binding the ports, so that a second process for the
+    // same node fails before it takes memory from the running one. Do it before the node loads its stored
+    // state, because loading uses that memory.
     tokio::select! {
         () = memory::prefault(config.storage.prefault_bytes, memory_limit) => {}
         () = &mut stop => return Ok(()),
@@ -187,7 +188,8 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
 }
 
 async fn stop_node(node: Arc<Node>, list_worker: JoinHandle<()>) {
-    // The gateway has released the node, but the list worker holds a reference during each query.
+    // Stopping needs the only `Arc<Node>`. The gateway has dropped its clones, but `list_worker` holds one
+    // while it runs a query, so wait for that query to end.
     let mut node = node;
     let node = loop {
         match Arc::try_unwrap(node) {
@@ -200,7 +202,7 @@ async fn stop_node(node: Arc<Node>, list_worker: JoinHandle<()>) {
     list_worker.await.expect("the list worker catches its panics");
 }
 
-/// Builds the metrics registry for the node, the payment saga and the certificates.
+/// Builds a registry with the metrics of the node, of payment processing and of the TLS certificates.
 fn build_registry(
     node: &Arc<Node>,
     payment_worker: Option<&Arc<PaymentWorker>>,

@@ -1,9 +1,9 @@
-//! The open file limit, which bounds the number of client connections.
+//! Limits the number of client connections to fit the process's open file limit.
 
 use rustix::process::{Resource, getrlimit};
 
-/// File descriptors reserved for log and snapshot files (two per file), and for connections to peers and the
-/// payment provider.
+/// File descriptors reserved for Raft log and snapshot files (two descriptors per file), and for connections
+/// to peers and the payment provider.
 const RESERVED_FDS: u64 = 1_024;
 
 /// Caps `requested` client connections so that the node can still open its own files.

@@ -1,4 +1,5 @@
-//! The gateway's payments backend.
+//! Gives the HTTP gateway access to the payment provider's accounts, and records the provider's webhook
+//! events.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -13,7 +14,7 @@ use tracing::debug;
 
 pub(super) struct NodePayments {
     pub(super) node: Arc<Node>,
-    /// `None` disables provider payments.
+    /// `None` if no payment provider is configured.
     pub(super) provider_handle: Option<ProviderHandle>,
 }
 

@@ -1,4 +1,4 @@
-//! In-process nodes and a product for unit tests.
+//! Unit test helpers that start in-process nodes and provide sample sale terms.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! Threads that serve HTTP connections in addition to the node's main thread (ADR 19), and the panic policy
-//! of all threads.
+//! Starts the threads that serve HTTP connections alongside the node's main thread. Also installs the panic
+//! hook for the whole process.
 
 use std::io;
 use std::thread::{Builder, JoinHandle};
@@ -46,10 +46,10 @@ impl Drop for HttpWorkerThreads {
 
 /// Installs a hook that aborts the process on any panic outside a tokio task.
 ///
-/// Tasks handle their own panics: the gateway returns an error response, critical tasks such as the shard
-/// actors exit the process, the indexes for list queries are rebuilt, and connections are reopened. A panic
-/// elsewhere, such as in the log writer, would leave a partly working node that its peers still count towards
-/// a quorum.
+/// A panic inside a task needs no hook, because each kind of task has its own handling: an HTTP handler
+/// returns an error response, a critical task such as a shard actor exits the process, the indexes for list
+/// queries are rebuilt, and a connection is reopened. A panic elsewhere, such as on the Raft log's writer
+/// thread, would leave a partly working node that its peers still count towards a quorum.
 pub(super) fn install_abort_hook() {
     let previous_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

@@ -1,4 +1,4 @@
-//! Certificates of a running node.
+//! Loads and reloads a node's TLS certificates, and reports when they expire.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -130,7 +130,7 @@ pub(super) fn load_https_certificate(pair: &CertKeyPaths) -> Result<(CertifiedKe
 }
 
 impl ExpiryMetric {
-    /// Records the expiry of the certificate that is presented to `to`: "nodes" or "clients".
+    /// Records the expiry of the certificate that is presented to `audience`: "nodes" or "clients".
     fn record(&self, audience: &'static str, certificate: &CertificateInfo) {
         let expires_at = i64::try_from(certificate.not_after.as_secs()).unwrap_or(i64::MAX);
         self.0.get_or_create(&ExpiryLabel { to: audience }).set(expires_at);

@@ -22,7 +22,7 @@ pub(crate) struct CertificateSummary {
 }
 
 /// Loads the certificates of `nodes` and returns their summaries and warnings. Skips nodes whose certificate
-/// is not on this machine, unless `require_all` is set. Blocks.
+/// is not on this machine, unless `require_all` is set. This function does blocking file I/O.
 pub(crate) fn summarize_certificates(
     config: &Config,
     nodes: &[&NodeSection],

@@ -17,7 +17,7 @@ const FILE_BYTES_MAX: u64 = 4 << 20;
 /// Base64 characters per line.
 const LINE_LENGTH: usize = 64;
 
-/// Reads the certificates in a file, and fails if there are none. Blocks.
+/// Reads the certificates in a file with blocking I/O. Fails if there are none.
 pub(crate) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
     let missing = || Error::MissingPemBlock { path: path.to_owned(), expected: "certificate" };
     let text = read(path)?;
@@ -26,7 +26,7 @@ pub(crate) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'stati
     if parsed.is_empty() { Err(missing()) } else { Ok(parsed) }
 }
 
-/// Reads the first private key in a file. Blocks.
+/// Reads the first private key in a file with blocking I/O.
 pub(crate) fn read_private_key(path: &Path) -> Result<PrivateKeyDer<'static>, Error> {
     let missing = |_| Error::MissingPemBlock { path: path.to_owned(), expected: "private key" };
     PrivateKeyDer::from_pem_slice(&read(path)?).map_err(missing)

@@ -8,14 +8,12 @@ use tokio::sync::watch;
 
 use super::Error;
 
-/// Value loaded from files. If a reload fails, the error is logged once and the previous value stays in use.
+/// Holds a value loaded from files. If a reload fails, logs the error once and keeps the previous value.
 pub(super) struct FileReloader<T> {
     description: &'static str,
     files: Vec<PathBuf>,
     load: Box<dyn Fn() -> Result<T, Error> + Send>,
-    /// File stamps at the last load.
     loaded_fingerprints: Vec<Option<FileFingerprint>>,
-    /// File stamps at the last poll.
     polled_fingerprints: Vec<Option<FileFingerprint>>,
     latest: watch::Sender<T>,
 }
@@ -24,7 +22,7 @@ pub(super) struct FileReloader<T> {
 type FileFingerprint = (u64, u64, i64, i64);
 
 impl<T: Send + Sync + 'static> FileReloader<T> {
-    /// Loads the initial value. Blocks.
+    /// Loads the initial value. Blocks the thread.
     pub(super) fn open(
         description: &'static str,
         files: Vec<PathBuf>,
@@ -47,8 +45,8 @@ impl<T: Send + Sync + 'static> FileReloader<T> {
         self.latest.subscribe()
     }
 
-    /// Reloads if the files have changed and were stable since the previous poll. Waiting avoids reading a
-    /// partly copied file, or a new certificate with its old key. Blocks.
+    /// Reloads if the files differ from the loaded ones but have not changed since the previous call. This
+    /// delay avoids reading a partly copied file, or a new certificate with the old key. Blocks the thread.
     pub(super) fn reload_if_changed(&mut self) {
         let current_fingerprints = read_fingerprints(&self.files);
         let is_stable = current_fingerprints == self.polled_fingerprints;

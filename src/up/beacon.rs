@@ -1,19 +1,21 @@
-//! A local randomness beacon, so that the draws (lotteries) of a local cluster work offline.
+//! A local stand-in for drand, the public randomness beacon, so that the lottery draws of a local cluster
+//! work offline.
 
 use draw::{LocalBeacon, LocalRelay};
 
 use super::directory::{BEACON_CHAIN_FILE, BEACON_KEY_FILE};
 use super::{ClusterDir, Error};
 
-/// Unix time of the beacon's first round. It is constant, so the stored key alone determines the beacon's
-/// chain and draws continue after a restart.
+/// Unix time at which the beacon publishes its first random value. It is constant, so the stored key alone
+/// determines all of the beacon's values, and draws can continue after a restart.
 const GENESIS_SECONDS: u64 = 1_700_000_000;
 const PERIOD_SECONDS: u32 = 1;
 
-/// Starts a relay on a free port, and writes the description of its chain to `directory`.
+/// Serves the beacon over HTTP on a free port. Writes the beacon's public key and schedule (drand's "chain
+/// info") to `directory`.
 pub(super) fn start(directory: &ClusterDir) -> Result<LocalRelay, Error> {
     let key = directory.ensure_token(BEACON_KEY_FILE, None)?;
-    // A generated token is 64 hex digits.
+    // `ensure_token` generates 64 hex digits if the file is missing, so its token can serve as a 32-byte key.
     let key = draw::parse_hex(key.expose())
         .map_err(|_| Error::BeaconKey { path: directory.file_path(BEACON_KEY_FILE) })?;
     let beacon = LocalBeacon::new(key, GENESIS_SECONDS, PERIOD_SECONDS);

@@ -34,13 +34,13 @@ pub(crate) struct LocalCluster {
     _beacon_relay: LocalRelay,
     /// The path of the CA certificate, if TLS is enabled.
     pub(crate) ca_path: Option<PathBuf>,
-    /// Whether the nodes serve the sale page.
+    /// Whether the nodes serve the built-in web page on which buyers purchase products.
     pub(super) has_sale_page: bool,
 }
 
 impl LocalCluster {
-    /// Writes the configuration and secrets, then starts the randomness beacon (which decides lotteries), the
-    /// provider simulator and the nodes.
+    /// Writes the configuration and secrets. Then starts a local source of randomness for lotteries (the
+    /// beacon), the payment provider simulator and the nodes.
     pub(crate) async fn start(
         directory: ClusterDir,
         ports: ClusterPorts,
@@ -64,7 +64,8 @@ impl LocalCluster {
         let admin_token = directory.ensure_token("admin.token", env_var("FLASHSALE_ADMIN_TOKEN"))?;
         directory.ensure_token("service.token", None)?;
         let viewer_token = directory.ensure_token("viewer.token", None)?;
-        // Report invalid environment overrides once here, instead of in every node's log.
+        // Load the configuration here, so that an invalid environment override is reported once instead of in
+        // every node's log.
         let config = Config::load(&directory.config_path()).or_else(|shop_error| {
             // Retry without the sale page, because an override such as `auth.buyers = "service"` can conflict
             // with it.
@@ -146,8 +147,8 @@ impl LocalCluster {
         exit
     }
 
-    /// Stops the nodes with SIGTERM, then the provider. Kills nodes that do not stop within `STOP_TIMEOUT`,
-    /// and returns their ids.
+    /// Stops the nodes with SIGTERM, then stops the payment provider simulator. Kills the nodes that do not
+    /// stop within `STOP_TIMEOUT`, and returns their ids.
     pub(crate) async fn stop(mut self) -> Vec<u64> {
         self.nodes.iter().for_each(|node| node.signal(Signal::TERM));
         let mut killed = Vec::new();
@@ -159,7 +160,7 @@ impl LocalCluster {
                 let _ = node.wait().await;
             }
         }
-        // The simulator has already written every request that it acknowledged to its ledger.
+        // The simulator needs no flush: it has already saved every request that it acknowledged.
         self.provider.shutdown().await;
         killed
     }

@@ -29,7 +29,7 @@ suspicious = \"off\"
 /// Optional features of a local cluster.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LocalClusterOptions {
-    /// Whether the default limits apply to local clients.
+    /// Whether the default rate and connection limits apply. If not, `RELAXED_LIMITS` overrides them.
     pub(crate) applies_limits: bool,
     pub(crate) uses_tls: bool,
     /// The value of `cluster.replicas`, or `None` for the default.

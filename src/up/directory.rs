@@ -1,4 +1,4 @@
-//! The directory of a local cluster: configuration, tokens, node data and logs.
+//! The directory in which `flashsale up` keeps a local cluster's configuration, tokens, node data and logs.
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::Write;
@@ -119,8 +119,8 @@ impl ClusterDir {
         self.file_path("cluster.toml")
     }
 
-    /// Returns the path of the file that describes the local randomness beacon. Verifying a draw (lottery)
-    /// needs this file.
+    /// Returns the path of the file that describes the local randomness beacon, which supplies the random
+    /// values for lottery draws. Verifying a draw requires this file.
     pub(crate) fn beacon_chain_path(&self) -> PathBuf {
         self.file_path(BEACON_CHAIN_FILE)
     }
@@ -132,8 +132,8 @@ impl ClusterDir {
         written.map_err(Error::file(&path))
     }
 
-    /// Writes a token to the file `name` and returns it. The token is `given` if set, else the file's current
-    /// token, else a random token.
+    /// Writes a token to the file `name` and returns the token. Uses `token_override` if it is set, otherwise
+    /// the file's current token, otherwise a random token.
     pub(crate) fn ensure_token(&self, name: &str, token_override: Option<String>) -> Result<Secret, Error> {
         let path = self.file_path(name);
         let existing = match token_override {
@@ -188,7 +188,7 @@ fn check_managed(path: &Path) -> Result<(), Error> {
         .and_then(|dir| dir.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect())
         .map_err(Error::file(path))?;
     let unknown = names.iter().find(|name| !managed_entries().any(|known| known == name.as_str()));
-    // Known file names without the lock file indicate a cluster that `up` does not manage.
+    // `up` always creates the lock file, so any other file without it belongs to someone else.
     let unmanaged = names.first().filter(|_| !names.iter().any(|name| name == LOCK_FILE));
     match unknown.or(unmanaged) {
         Some(entry) => Err(Error::UnmanagedDirectory { path: path.to_owned(), entry: entry.clone() }),

@@ -1,4 +1,4 @@
-//! Local cluster errors.
+//! Errors of `flashsale up`, which runs a cluster on the local machine.
 
 use std::path::{Path, PathBuf};
 
@@ -44,7 +44,7 @@ pub(crate) enum Error {
     NoFreePorts,
     #[error("cannot start the payment provider simulator: {source}")]
     Provider { source: simulator::Error },
-    /// The local randomness beacon, which decides draws (lotteries), failed to start.
+    /// The local randomness beacon failed to start. It supplies the random values for lottery draws.
     #[error("cannot start the local beacon: {source}")]
     Beacon { source: std::io::Error },
     #[error("{path}: expected 64 hex digits; delete the file to generate a new beacon key")]

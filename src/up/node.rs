@@ -42,8 +42,8 @@ impl NodeProcess {
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(stderr)
-            // A separate process group, so that Ctrl-C reaches only the parent, which then stops the nodes
-            // gracefully.
+            // Use a separate process group, so that Ctrl-C reaches only the parent, which then stops the
+            // nodes gracefully.
             .process_group(0)
             .kill_on_drop(true)
             .spawn()
@@ -66,7 +66,8 @@ impl NodeProcess {
         self.child.wait().await
     }
 
-    /// Returns the error at the end of the node's log, or the log's path if there is none.
+    /// Returns the error message at the end of the node's log. If there is none, returns "see" and the log's
+    /// path.
     pub(crate) fn last_error(&self) -> String {
         let text = std::fs::read_to_string(&self.log_path).unwrap_or_default();
         let message = text.lines().rev().take(10).find_map(|line| line.strip_prefix("flashsale: "));

@@ -7,7 +7,7 @@ use super::Error;
 
 /// Offset of the peer ports from the HTTP ports.
 const PEER_PORT_OFFSET: u16 = 1_000;
-/// Offset of the provider simulator's port from the first HTTP port.
+/// Offset of the payment provider simulator's port from the first HTTP port.
 const PROVIDER_PORT_OFFSET: u16 = 2_000;
 
 /// The loopback ports of a local cluster.
@@ -35,8 +35,8 @@ impl ClusterPorts {
         Ok(ports)
     }
 
-    /// Picks free ports below the ephemeral range, so that an outgoing connection cannot take a killed node's
-    /// port before it restarts.
+    /// Picks free ports below the ephemeral range. Otherwise an outgoing connection could take a node's port
+    /// while that node is restarting.
     pub(crate) fn pick_free(node_count: u64) -> Result<ClusterPorts, Error> {
         let mut candidates = (0..100).map(|_| {
             let random = RandomState::new().hash_one(0) % 20_000;

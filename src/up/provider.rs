@@ -1,4 +1,5 @@
-//! The in-process payment provider simulator of a local cluster, and its configuration section.
+//! Starts the payment provider simulator for a local cluster, and generates the node configuration that
+//! points to it.
 
 use std::path::PathBuf;
 
@@ -19,13 +20,13 @@ pub(crate) struct SimulatorOptions {
 }
 
 impl Default for SimulatorOptions {
-    /// Returns no faults and the real provider's rate limits.
+    /// Injects no faults, and uses Stripe's rate limits.
     fn default() -> SimulatorOptions {
         SimulatorOptions { faults: FaultScript::default(), account_rate: 100, endpoint_rate: 25 }
     }
 }
 
-/// Starts the simulator with its ledger in `directory`, and subscribes the nodes to its webhooks, over
+/// Starts the simulator with its data in `directory`, and subscribes the nodes to its webhooks. Webhooks use
 /// HTTPS if `ca_file` is set.
 pub(super) async fn start(
     directory: &ClusterDir,
@@ -59,8 +60,8 @@ pub(super) async fn start(
 /// Returns the `[payment]` section of the nodes' configuration.
 pub(super) fn config_section(ports: ClusterPorts, provider_options: &SimulatorOptions) -> String {
     let SimulatorOptions { account_rate, endpoint_rate, .. } = provider_options;
-    // Poll for events often, so that a lost webhook is noticed in seconds. Unlike the real provider, the
-    // simulator has no monthly limit on reads.
+    // Poll for events often, so that a lost webhook is noticed in seconds. That is affordable because, unlike
+    // Stripe, the simulator has no monthly limit on reads.
     let mut text =
         format!("\n[payment]\nbase_url = \"http://{}\"\nevent_poll = \"5s\"\n", ports.provider_address());
     for number in 1..=ACCOUNT_COUNT {
@@ -82,8 +83,8 @@ fn secret_file(account: u16) -> String {
 
 #[cfg(test)]
 mod tests {
-    /// The simulator shares no code with the client, so only this test keeps their API versions equal.
-    /// Otherwise events and fetched objects would use different versions.
+    /// The simulator shares no code with the payment client, so only this test keeps their Stripe API
+    /// versions equal. If they differed, webhook events and fetched objects would use different versions.
     #[test]
     fn client_and_simulator_api_versions_match() {
         assert_eq!(payment::client::API_VERSION, simulator::API_VERSION);

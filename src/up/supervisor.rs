@@ -27,7 +27,8 @@ const SAMPLE_PRODUCT_ID: &str = "sample";
 /// Payments go to a provider simulator, which stores its ledger in DIR/provider and accepts the provider's
 /// test cards, such as `pm_card_visa`.
 ///
-/// Draws use a local beacon. To verify one, pass `--chain DIR/beacon.json` to `flashsale draw verify`.
+/// Lottery draws get their randomness from a local beacon service. To verify a draw, pass `--chain
+/// DIR/beacon.json` to `flashsale draw verify`.
 ///
 /// Buyers are not authenticated (`auth.buyers = "open"`), so the nodes listen on loopback only. The admin
 /// token is read from FLASHSALE_ADMIN_TOKEN or generated, and stored in DIR/admin.token. DIR/viewer.token has
@@ -107,7 +108,7 @@ async fn supervise(cluster: &mut LocalCluster, replicas: u16, as_json: bool) -> 
     Err(Error::AllNodesExited)
 }
 
-/// Creates the sample product unless it exists.
+/// Creates a product for the user to try out, unless it already exists.
 async fn create_sample_product(cluster: &LocalCluster) -> Result<(), Error> {
     let api = cluster.api_client()?;
     let path = format!("/v1/products/{SAMPLE_PRODUCT_ID}");
@@ -120,7 +121,7 @@ async fn create_sample_product(cluster: &LocalCluster) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns a curl command that reserves the sample product.
+/// Returns a curl command that reserves one unit of the product `SAMPLE_PRODUCT_ID`.
 fn sample_curl(cluster: &LocalCluster) -> String {
     let url = cluster.nodes.first().map(NodeProcess::url).unwrap_or_default();
     let ca = cluster.ca_path.as_ref().map(|ca| format!("--cacert {} ", ca.display())).unwrap_or_default();
@@ -130,7 +131,8 @@ fn sample_curl(cluster: &LocalCluster) -> String {
     )
 }
 
-/// Prints the nodes, token, sample product and links, followed by the `ready` line.
+/// Prints what the user needs to try the cluster: node addresses, token paths, a curl command and links. The
+/// text output ends with the line `ready`.
 fn print_ready(cluster: &LocalCluster, as_json: bool) {
     let (token_path, curl) = (cluster.directory.file_path("admin.token"), sample_curl(cluster));
     let chain_path = cluster.directory.beacon_chain_path();

@@ -18,14 +18,15 @@ pub struct BucketLayout {
 }
 
 impl BucketLayout {
-    /// Scale for request latencies from 0.1 ms to 10 s, with three buckets per decade. The latency targets of
-    /// 50 ms and 100 ms are bucket bounds.
+    /// Buckets for request latencies from 0.1 ms to 10 s, three per factor of ten. The bounds include 50 ms
+    /// and 100 ms, because those are the server's latency targets.
     pub const LATENCY: BucketLayout = BucketLayout::micros(&[
         100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000,
         2_500_000, 5_000_000, 10_000_000,
     ]);
 
-    /// Creates a duration scale from ascending upper bounds in microseconds, plus an overflow bucket.
+    /// Creates a layout for durations from ascending upper bounds in microseconds. An overflow bucket is
+    /// added.
     pub const fn micros(bounds: &'static [u64]) -> BucketLayout {
         BucketLayout { bounds, export_divisor: 1e6 }
     }

@@ -1,4 +1,4 @@
-//! Sampled distributed tracing. Lets `gateway`, `node` and `payment` add to one
+//! Sampled distributed tracing. This module lets the `gateway`, `node` and `payment` crates add spans to one
 //! trace without depending on each other or on an exporter.
 //!
 //! Tracing is off until [`set_sample_interval`] is called. While it is off, requesting a span costs one
@@ -13,7 +13,8 @@ use opentelemetry::trace::{SpanContext, SpanId, Status, TraceContextExt, TraceFl
 use tracing::Instrument;
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
-/// The `tracing` target of sampled spans. The subscriber must pass it to a `tracing-opentelemetry` layer.
+/// The `tracing` target of sampled spans. The subscriber must pass spans with this target to a
+/// `tracing-opentelemetry` layer.
 pub const TARGET: &str = "telemetry::traces";
 
 /// One in this many requests is traced. 0 disables tracing.
@@ -86,14 +87,14 @@ impl Span {
         let span =
             tracing::info_span!(target: TARGET, parent: None, "sampled", otel.name = name, otel.kind = kind);
         if let Some(parent) = remote_parent {
-            // Fails only if no layer exports the span.
+            // Ignore the error, which occurs only if no layer exports the span.
             let _ = span.set_parent(Context::new().with_remote_span_context(parent.span_context()));
         }
         Span(span)
     }
 
     pub fn rename(&self, name: impl Into<Cow<'static, str>>) {
-        // tracing-opentelemetry ignores a new `otel.name` once the span has been entered.
+        // Use OpenTelemetry directly: tracing-opentelemetry ignores a new `otel.name` on an entered span.
         self.0.context().span().update_name(name);
     }
 

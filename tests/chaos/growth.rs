@@ -1,4 +1,4 @@
-//! Grows and shrinks a cluster under card purchases, and kills nodes during every change.
+//! Adds and removes cluster nodes while customers buy by card, and kills nodes during every such change.
 //!
 //! For the long version, run `FLASHSALE_CHANGES=100 FLASHSALE_SEED=7 cargo test --test chaos growth:: --
 //! --nocapture`.
@@ -27,7 +27,7 @@ const NODES_MAX: usize = 6;
 const CONCURRENT_CUSTOMERS: usize = 4;
 /// Upper bound of the random delay between the start of a change and the kill.
 const KILL_DELAY_MS_MAX: u64 = 600;
-/// Upper bound of the random downtime.
+/// Upper bound of the random time for which killed nodes stay down.
 const DOWNTIME_MS_MAX: u64 = 1_500;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -41,7 +41,8 @@ async fn purchases_survive_growing_and_shrinking_under_kills() {
     }
 }
 
-/// Makes up to `changes_max` changes to a new cluster, checks it, and returns the number of changes.
+/// Starts a cluster, makes up to `changes_max` membership changes, and checks its payments and events.
+/// Returns the number of changes made.
 async fn run_membership_changes(rng_stream: u64, changes_max: u64) -> u64 {
     let settings = ClusterSettings {
         spare_nodes: SPARE_NODES,
@@ -70,7 +71,7 @@ async fn run_membership_changes(rng_stream: u64, changes_max: u64) -> u64 {
         })
         .await;
         let size = cluster.api.client.members().len();
-        // Growing and shrinking mostly alternate, so that the shortest run does both.
+        // Growing and shrinking mostly alternate, so that even a run with only two changes does both.
         if size == NODES_MIN || (size < NODES_MAX && changes % 2 == 0) {
             let count = rng.pick(&[1, 2]).min(NODES_MAX - size).min(spare_nodes.len());
             let added;
@@ -92,7 +93,7 @@ async fn run_membership_changes(rng_stream: u64, changes_max: u64) -> u64 {
     changes
 }
 
-/// Buys `products` in turn until it is stopped. `customer_count` counts the customers.
+/// Starts a task that buys `products` in turn, and increments `customer_count` for each purchase.
 fn start_purchases(
     checkout: CheckoutClient,
     products: Vec<String>,
@@ -139,7 +140,8 @@ async fn shrink(cluster: &mut Cluster, probe: &mut AvailabilityProbe, rng: &mut 
     }
 }
 
-/// Kills the node that drives the change (40%), any one node (40%) or all nodes (20%), and restarts them.
+/// Kills and restarts the leader of shard 0 (40% chance), a random node (40%) or all nodes (20%). The leader
+/// of shard 0 is the node that carries out membership changes.
 async fn kill_and_restart(cluster: &mut Cluster, probe: &mut AvailabilityProbe, rng: &mut TestRng) {
     let_time_pass(Duration::from_millis(rng.below(KILL_DELAY_MS_MAX))).await;
     let running = cluster.running_nodes();
@@ -154,7 +156,8 @@ async fn kill_and_restart(cluster: &mut Cluster, probe: &mut AvailabilityProbe, 
     probe.assert_recovers(Instant::now()).await;
 }
 
-/// Checks that the event journals moved with the replicas: every node serves an event for every order.
+/// Checks that every node serves an event for every order. This shows that a shard's stored events are copied
+/// when its replica moves to another node.
 async fn check_order_events(cluster: &Cluster, records: &[AttemptRecord]) {
     let orders: Vec<&str> = records.iter().filter_map(AttemptRecord::order).collect();
     assert!(!orders.is_empty(), "nothing was sold");

@@ -1,4 +1,4 @@
-//! Seeded loop that kills random nodes at random times under load.
+//! Kills random nodes at random times while buyers reserve stock, and checks the cluster's invariants.
 //!
 //! For the long version, run `FLASHSALE_KILLS=200 FLASHSALE_SEED=7 cargo test --test chaos kills:: --
 //! --nocapture`. Set `FLASHSALE_BIN` to test a different binary.
@@ -15,9 +15,10 @@ use cluster::{
 const STOCK: u64 = 60;
 /// Number of kills between invariant checks.
 const KILLS_PER_ROUND: u64 = 5;
-/// Default number of kills, which `FLASHSALE_KILLS` overrides. A short run stops after `SHORT_RUN_KILLS` if a
-/// kill has interrupted a request.
+/// Number of kills in a long test run. `FLASHSALE_KILLS` overrides it.
 const DEFAULT_KILLS: u64 = 10;
+/// Number of kills in a short test run. If none has interrupted a request, the run continues up to
+/// `DEFAULT_KILLS`.
 const SHORT_RUN_KILLS: u64 = 3;
 
 #[tokio::test]
@@ -50,7 +51,7 @@ async fn invariants_hold_under_random_kills() {
     assert!(count_ambiguous(&all_records) > 0, "no kill interrupted a request");
 }
 
-/// Runs `count` kill cycles under load and returns the records of all reservation requests.
+/// Kills and restarts a node `count` times under load. Returns the records of all reservation requests.
 async fn run_round(
     cluster: &mut Cluster,
     probe: &mut AvailabilityProbe,

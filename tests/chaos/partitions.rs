@@ -10,13 +10,13 @@ use cluster::{
 };
 use tokio::task::JoinSet;
 
-/// Initial stock. The remainder is sold at the end, so that some buyers receive `sold_out`.
+/// Initial stock. Each test ends by selling what is left, so that some buyers are refused with `sold_out`.
 const STOCK: u64 = 500;
 const PRODUCT: &str = "shoe";
 /// Duration of a follower's isolation. Spans several election timeouts.
 const ISOLATION_TIME: Duration = Duration::from_millis(1_500);
-/// Time allowed for a lossy link to inject its faults. Heartbeats alone produce thousands of data chunks in
-/// this time, and the proxy can inject a fault on each chunk.
+/// Time allowed for a lossy link to inject its faults. The proxy on a link can inject a fault on each chunk
+/// of data that it forwards, and heartbeats alone produce thousands of chunks in this time.
 const FAULT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Number of buyers that keep sending to an isolated leader instead of failing over.
 const PINNED_BUYERS: u64 = 8;
@@ -54,7 +54,7 @@ async fn isolated_leader_serves_nothing_while_others_keep_selling() {
         let healed_at = Instant::now();
         sale.heal().await;
         for record in pinned.join_all().await {
-            // An isolated node cannot know the outcome.
+            // An isolated node cannot know whether a request committed, so it must not grant or refuse it.
             assert!(record.finished_at > healed_at, "isolated node gave a definite response: {record:?}");
             extra_records.push(record);
         }
@@ -84,7 +84,7 @@ async fn isolated_follower_rejoins_without_election() {
 #[tokio::test]
 async fn invariants_hold_under_delay_loss_and_resets() {
     let mut sale = NetworkFaultFixture::start().await;
-    // Each link state comes with the totals of delayed chunks and reset connections to wait for.
+    // Each tuple is a link state, then the minimum totals of delayed chunks and of connection resets.
     for (link_state, delayed_min, resets_min) in [
         (LinkState::Delayed(Duration::from_millis(60)), 0, 0),
         (LinkState::Lossy { lost_percent: 30, reset_permille: 0 }, 100, 0),
@@ -93,7 +93,7 @@ async fn invariants_hold_under_delay_loss_and_resets() {
         sale.cluster.set_all_links(link_state);
         sale.wait_for_progress().await;
         sale.wait_for_progress().await;
-        // Faults are random, so the 40 grants above may have passed without a fault.
+        // The 40 reservations awaited above may have met no random fault, so also wait for the faults.
         let has_enough_faults = || async {
             let (delayed, resets) = sale.cluster.link_fault_counts();
             delayed >= delayed_min && resets >= resets_min
@@ -156,7 +156,8 @@ async fn followers_with_broken_links_to_leader_do_not_disrupt() {
     break_links(|leader, follower| (follower, leader)).await;
 }
 
-/// Breaks one of the two links between the leader and each follower. `link` returns its source and destination.
+/// Breaks one direction of the link between the leader and each follower. `link` maps `(leader, follower)` to
+/// the `(source, destination)` of the direction to break.
 async fn break_links(link: fn(u64, u64) -> (u64, u64)) {
     let mut sale = NetworkFaultFixture::start().await;
     // With `OneWay`, the source's requests arrive but it gets no responses. With the other states, it cannot
@@ -176,7 +177,7 @@ async fn break_links(link: fn(u64, u64) -> (u64, u64)) {
 }
 
 /// Starts buyers that never fail over. Each retries one reservation request on `node` with the same
-/// idempotency key, and keeps any hold it gets.
+/// idempotency key, and neither pays for nor cancels the reservation.
 fn start_pinned_buyers(cluster: &Cluster, node: u64, round: u64) -> JoinSet<AttemptRecord> {
     let client =
         ClusterClient::new(vec![(node, cluster.ports.http(node))]).with_timeout(Duration::from_secs(2));
@@ -190,7 +191,7 @@ fn start_pinned_buyers(cluster: &Cluster, node: u64, round: u64) -> JoinSet<Atte
     (0..PINNED_BUYERS).map(buyer).collect()
 }
 
-/// A sale on a cluster with network proxies.
+/// A running sale on a cluster whose nodes connect through fault-injecting proxies.
 struct NetworkFaultFixture {
     cluster: Cluster,
     probe: AvailabilityProbe,
@@ -198,7 +199,7 @@ struct NetworkFaultFixture {
 }
 
 impl NetworkFaultFixture {
-    /// Starts the sale and waits for the first grants.
+    /// Starts the sale and waits until the first reservations are granted.
     async fn start() -> NetworkFaultFixture {
         NetworkFaultFixture::start_with(ClusterSettings::light_load()).await
     }
@@ -206,8 +207,9 @@ impl NetworkFaultFixture {
     async fn start_with(settings: ClusterSettings) -> NetworkFaultFixture {
         let cluster = Cluster::start_with_proxies(settings).await;
         let probe = AvailabilityProbe::start(&cluster).await;
-        // The short timeout makes buyers retry elsewhere when a node is isolated. No units are released, so
-        // the order of grants can be checked.
+        // The short timeout makes buyers retry elsewhere when a node is isolated. Buyers never cancel, so
+        // stock only falls. The final check relies on that to verify the order in which reservations were
+        // granted.
         let timeout = Duration::from_millis(700);
         let pause = Duration::from_millis(100);
         let slow_profile = LoadProfile { buyers: 8, timeout, pause, ..LoadProfile::default() };
@@ -218,7 +220,7 @@ impl NetworkFaultFixture {
         sale
     }
 
-    /// Waits for 20 more grants.
+    /// Waits until 20 more reservations are granted.
     async fn wait_for_progress(&self) {
         self.load.wait_for_grants(20).await;
     }

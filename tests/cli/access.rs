@@ -1,5 +1,5 @@
-//! Tests `flashsale access`, `queue`, `waitlist` and `draw` against a real node. `access` selects how buyers
-//! get units: openly, through a queue, or by a draw (lottery).
+//! Tests the CLI commands `access`, `queue`, `waitlist` and `draw` against a real node. `flashsale access`
+//! selects how buyers get stock: by reserving directly, through a queue, or by a lottery draw.
 
 use std::time::Duration;
 

@@ -7,7 +7,7 @@ use tempfile::TempDir;
 
 use crate::runner::{CliOutput, assert_usage_error, path_str, run_flashsale};
 
-/// A cluster with non-loopback addresses whose admin token comes from the environment.
+/// A cluster configuration with non-loopback addresses. The admin token comes from the environment.
 const CONFIG: &str = r#"[cluster]
 name = "shop"
 [auth.tokens]
@@ -173,7 +173,7 @@ fn compose_secrets_and_config_are_valid() {
     let config = std::fs::read_to_string(source.join("cluster.toml")).expect("read config file");
     let file = dir.path().join("cluster.toml");
     std::fs::write(&file, config.replace("/run/secrets", "secrets")).expect("write file");
-    // The script writes beside its own path, so run it through a link.
+    // The script creates the secrets in its own directory. A symlink makes it use the temporary one.
     let script = dir.path().join("create-secrets");
     std::os::unix::fs::symlink(source.join("create-secrets"), &script).expect("link script");
     let binaries = std::path::Path::new(env!("CARGO_BIN_EXE_flashsale")).with_file_name("");

@@ -1,5 +1,5 @@
-//! Runs small demos with a queue, with a draw (lottery), and with `--watch` and `--batch`. `.ci/run` runs the
-//! default demo.
+//! Tests `flashsale demo` on small sales: with a waiting queue, with a lottery draw, and with `--watch` and
+//! `--batch`. The script `.ci/run` covers the demo's default options.
 
 use std::collections::BTreeSet;
 use std::process::Stdio;
@@ -11,7 +11,7 @@ use tokio::process::Command;
 
 use crate::runner::run_flashsale;
 
-/// Runs a demo that must pass, and returns its report.
+/// Runs `flashsale demo --access MODE`, asserts that it succeeds, and returns its JSON report.
 fn run_demo(mode: &str) -> Value {
     let run = run_flashsale(&["demo", "--access", mode, "--stock", "20", "--buyers", "200", "--json"], &[]);
     run.assert_success();

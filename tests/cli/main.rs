@@ -1,4 +1,4 @@
-//! Tests of the command line, which run the real binary.
+//! Tests the command line by running the real `flashsale` binary.
 
 mod access;
 mod catalog;

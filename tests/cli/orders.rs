@@ -1,4 +1,5 @@
-//! Tests how `order`, `audit` and `reconcile` show returns, and changes made to a payment at the provider.
+//! Tests how the `order`, `audit` and `reconcile` commands show returned units, and changes that were made
+//! directly at the payment provider.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -25,8 +26,8 @@ impl OrdersFixture {
         let provider = ProviderSimulator::start(&cluster, faults).await;
         cluster.start_all().await;
         let fixture = OrdersFixture { cluster, provider };
-        // Wait for the first event poll of all four provider accounts. The next poll is minutes away, so it
-        // cannot affect a test.
+        // The test cluster has four payment provider accounts, and the node polls each for events. Wait for
+        // the first four polls. The next ones are minutes away, so they cannot affect a test.
         fixture.await_metric("flashsale_payment_event_polls_total", "completed", 4).await;
         let product = Product { max_per_buyer: 3, ..Product::new("shoe", 10).with_provider_payment() };
         fixture.cluster.api.put_product(&product).await;
@@ -77,7 +78,8 @@ impl OrdersFixture {
         reservation_path(&self.send(Method::POST, "/v1/products/shoe/purchases", body).await)
     }
 
-    /// Waits until a reservation has a string at `pointer` that starts with `prefix`, and returns it.
+    /// Waits until the reservation at `path` has a string at the JSON `pointer` that starts with `prefix`.
+    /// Returns that string.
     async fn await_field(&self, path: &str, pointer: &str, prefix: &str) -> String {
         wait_until_some(&format!("{path} has {pointer}"), TIMEOUT, || async {
             let reservation =
@@ -94,7 +96,8 @@ impl OrdersFixture {
         order
     }
 
-    /// Calls the provider as its dashboard would. `INTENT` stands for the id of the only payment.
+    /// Changes a payment directly at the provider, as its dashboard would. `INTENT` in `path` or `form` is
+    /// replaced with the id of the only payment intent.
     async fn post_to_provider(&self, path: &str, form: &str) -> Value {
         let intent = &self.provider.ledger()[0];
         let [path, form] = [path, form].map(|text| text.replace("INTENT", &intent.id));

@@ -1,4 +1,4 @@
-//! Tests `flashsale rehearse` against a cluster of real processes.
+//! Tests `flashsale rehearse`, which runs a trial sale with simulated buyers, against real node processes.
 
 use std::collections::HashMap;
 use std::process::Stdio;
@@ -30,7 +30,7 @@ fn parse_report(run: &CliOutput) -> Value {
     run.json()
 }
 
-/// The documented fields of the JSON report.
+/// The documented fields of the report that `flashsale rehearse --json` prints.
 const REPORT_FIELDS: [&str; 18] = [
     "stock",
     "attempts",
@@ -84,7 +84,7 @@ async fn paid_run_sells_out_and_passes_audit() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn supports_separate_admin_listener() {
     let mut cluster = Cluster::prepare(ClusterSettings::light_load());
-    // The harness's usual ports become the admin listeners, and buyers use separate ports.
+    // Move the admin listeners to the ports that `cluster` sends its requests to. Buyers use other ports.
     let urls = NODES.map(|node| format!("http://{}", cluster.ports.http(node + 3))).join(" ");
     for node in NODES {
         let (admin, http) = (cluster.ports.http(node).to_string(), cluster.ports.http(node + 3).to_string());
@@ -120,7 +120,8 @@ async fn unpaid_run_cancels_all_holds() {
     rehearse(&cluster, "--product boot").await.assert_fails(1, "boot");
 }
 
-/// Serves `router` in front of node 1, and forwards all other requests. Returns the proxy's URL.
+/// Starts a proxy that serves the routes of `router` and forwards all other requests to node 1. Returns its
+/// URL.
 async fn start_proxy(cluster: &Cluster, router: Router) -> String {
     let http = cluster::http_client_builder().build().expect("a client");
     let node = cluster.ports.http(1);
@@ -144,7 +145,8 @@ async fn batched_attempts_are_retried_with_their_keys_and_timed_from_arrival() {
     let route_url = format!("http://{}{ROUTE}", cluster.ports.http(1));
     let sends: Arc<Mutex<HashMap<String, Vec<Instant>>>> = Arc::default();
     let proxy_sends = Arc::clone(&sends);
-    // The node executes every attempt, but the proxy hides the first two results of each key.
+    // The node executes every reservation request, but the proxy replaces the first two results for each
+    // idempotency key with retryable errors.
     let hide_results = async move |Json(batch): Json<Value>| {
         let response = http.post(route_url).bearer_auth(ADMIN_TOKEN).json(&batch).send().await;
         let mut body: Value = response.expect("the node responds").json().await.expect("valid JSON");

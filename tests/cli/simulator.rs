@@ -1,4 +1,4 @@
-//! Tests the `flashsale simulator` process and its clock.
+//! Tests the `flashsale simulator` process, which simulates Stripe, and its clock.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -16,7 +16,7 @@ const START_MS: i64 = 1_795_802_400_000;
 const PAST_MS: i64 = 1_767_225_600_000;
 const WEEK_MS: i64 = 7 * 24 * 60 * 60 * 1_000;
 
-/// A running simulator that has printed its ready line.
+/// A running simulator. `ready_line` is the line of JSON that it prints once it is ready for requests.
 struct SimulatorProcess {
     child: Child,
     ready_line: Value,

@@ -1,4 +1,5 @@
-//! Tests `flashsale sink` and `flashsale buyer erase` against a real node.
+//! Tests `flashsale sink` and `flashsale buyer erase` against a real node. A sink is an external system, such
+//! as a PostgreSQL database, to which the node writes events.
 
 use std::io::Write;
 use std::net::TcpListener;

@@ -1,4 +1,4 @@
-//! Tests the startup and shutdown of the `flashsale up` process.
+//! Tests the startup and shutdown of `flashsale up`, which runs a local cluster as child processes.
 
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
@@ -34,7 +34,7 @@ impl UpProcess {
     fn start_with_env(data: &Path, options: &[&str], env: &[(&str, &str)]) -> UpProcess {
         let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
         command.args(["up", "--http-port", "0", "--data"]).arg(data).args(options);
-        // Segments are written in full when created, so small ones speed up startup.
+        // The Raft log's segment files are written in full when created, so small ones speed up startup.
         command.env_clear().env("FLASHSALE__STORAGE__SEGMENT_BYTES", "1048576").envs(env.iter().copied());
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().expect("run flashsale");
@@ -87,8 +87,8 @@ impl UpProcess {
 
 impl Drop for UpProcess {
     fn drop(&mut self) {
-        // The nodes exit when `up` does because their stdin closes, but a suspended node does not notice
-        // that.
+        // The nodes exit when `up` does, because their stdin closes. A suspended node does not notice that,
+        // so the nodes are killed too.
         let _ = self.child.kill();
         let _ = self.child.wait();
         for &node in &self.node_pids {

@@ -1,16 +1,16 @@
-//! Runs the command line against a test cluster.
+//! Runs the `flashsale` CLI against a test cluster.
 
 use cluster::{Cluster, NODES, flashsale_binary};
 use tokio::process::Command;
 
-/// A `flashsale` command that runs in the cluster's directory. `args` is split at spaces.
+/// Builds a `flashsale` command that runs in the cluster's directory. `args` is split at spaces.
 pub(crate) fn command(cluster: &Cluster, args: &str) -> Command {
     let mut command = Command::from(cluster.command(flashsale_binary(), &NODES));
     command.args(args.split_whitespace()).kill_on_drop(true);
     command
 }
 
-/// Returns the stdout of a command that must succeed.
+/// Runs a `flashsale` command, asserts that it succeeds and returns its stdout.
 pub(crate) async fn run(cluster: &Cluster, args: &str) -> String {
     let output = command(cluster, args).output().await.expect("the binary runs");
     assert!(output.status.success(), "flashsale {args}: {output:?}");

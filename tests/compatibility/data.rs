@@ -1,4 +1,5 @@
-//! Tests that this build opens the released build's data directories and backup without losing data.
+//! Tests that this build opens the data directories and the backup of the last release without losing data.
+//! The ignored `record` test creates those fixtures with the released binary.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -61,7 +62,8 @@ async fn released_backup_restores_without_loss() {
     let mut cluster = Cluster::prepare(settings("restored", &receiver));
     let _provider = ProviderSimulator::start(&cluster, "").await;
     fixture::unpack(&cluster.file_path(""), "backup");
-    // With a provider configured, `restore` would probe the recorded cluster's ports, which are not this test's.
+    // Configure no payment provider. With one, `restore` checks that the backed-up cluster has stopped by
+    // connecting to its ports, and this test does not own those ports.
     cluster.write_other_cluster_config("restored", &NODES, false);
     cli::run(&cluster, "restore --from backup --config restored.toml").await;
     std::fs::rename(cluster.file_path("restored"), cluster.file_path("nodes")).expect("restored data");
@@ -70,8 +72,8 @@ async fn released_backup_restores_without_loss() {
     verify_buyer_limits(&cluster).await;
 }
 
-/// Starts the nodes with their clocks set to the time of the recording plus `elapsed`, so that the test does
-/// not depend on the date.
+/// Starts the nodes with their clocks set to `elapsed` after the fixtures were recorded, so that the test
+/// does not depend on the date.
 async fn start_at_recorded_time(cluster: &mut Cluster, elapsed: Duration) {
     let recorded_at = humantime::parse_rfc3339(fixture::read("recorded-at.txt").trim()).expect("a time");
     let millis = |time: SystemTime| {
@@ -98,8 +100,8 @@ fn shoe_product_id() -> String {
     format!("{}.shoe", Product::on_shard(0, "snapshot", 0).id)
 }
 
-/// Checks that stored holds and orders still count against their buyers' limits, and that the product still
-/// sells.
+/// Checks that the stored reservation of the buyer "holds" and the stored order of the buyer "keeps" still
+/// count against their purchase limits, and that a new buyer can still reserve.
 async fn verify_buyer_limits(cluster: &Cluster) {
     for (buyer, status, code) in
         [("holds", 403, "limit_reached"), ("keeps", 403, "limit_reached"), ("new", 201, "")]
@@ -127,14 +129,16 @@ async fn record() {
     receiver.refuse_deliveries();
     cli::run(&cluster, "backup --out backup").await;
     fixture::pack(&cluster.file_path(""), "backup");
-    // A restored cluster keeps the events, but rejects the original cluster's event cursors by design.
+    // A restored cluster keeps the events but rejects the original cluster's pagination cursors for them. So
+    // record only the first page of events, without its cursor.
     let mut reads = record_all_reads(&api).await;
     reads.retain(|read| !read.path.starts_with("/v1/events"));
     let mut events = record_get(&api, 1, "/v1/events?limit=100").await;
     events.response.as_object_mut().expect("a page").remove("next_cursor");
     fixture::write_jsonl("backup-responses.jsonl", &[writes.clone(), reads, vec![events]].concat());
 
-    // Node 3 has no snapshot, so the state hashes compare a full log replay with the loaded snapshots.
+    // Node 3 takes no snapshot. A later comparison of state hashes then checks its full log replay against
+    // the snapshots that nodes 1 and 2 load.
     take_snapshots(&cluster, &[1, 2]).await;
     writes.extend(sale::run(&api, 1, "tail").await);
     wait_until_caught_up(&cluster).await;
@@ -146,7 +150,8 @@ async fn record() {
     fixture::write("recorded-at.txt", format!("{}\n", humantime::format_rfc3339_millis(SystemTime::now())));
 }
 
-/// Reads every list, in pages so that cursors are recorded, and every record by its id.
+/// Records the response for every page of each list endpoint, and for each listed item fetched by its id. The
+/// pages are small, so that the recording includes pagination cursors.
 async fn record_all_reads(api: &Api) -> Vec<RecordedCall> {
     let mut reads = Vec::new();
     for list in ["products", "reservations", "orders", "events"] {

@@ -1,4 +1,5 @@
-//! Reads and writes the files recorded from the released build.
+//! Reads and writes fixture files that were recorded from the released version of flashsale. The
+//! compatibility tests check the current build against them.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -53,7 +54,7 @@ pub(crate) fn pack(root: &Path, name: &str) {
     write(&format!("{name}-files.txt"), index.concat());
 }
 
-/// Recreates `root/name` byte for byte.
+/// Recreates the directory `root/name`, byte for byte, from the fixture that [`pack`] stored.
 pub(crate) fn unpack(root: &Path, name: &str) {
     for name in read(&format!("{name}-files.txt")).lines() {
         if name.ends_with('/') {
@@ -65,8 +66,8 @@ pub(crate) fn unpack(root: &Path, name: &str) {
     }
 }
 
-/// Stores each run of zeros as a zero and its length. WAL segments are mostly zeros, because they are
-/// preallocated and their frames are padded.
+/// Stores each run of zeros as one zero byte followed by the run's length. Write-ahead log segments are
+/// mostly zeros, because they are preallocated and their frames are padded.
 fn compress(bytes: &[u8]) -> Vec<u8> {
     let runs = bytes.chunk_by(|a, b| *a == 0 && *b == 0).flat_map(|run| run.chunks(255));
     runs.flat_map(|run| [Some(run[0]), u8::try_from(run.len()).ok().filter(|_| run[0] == 0)])

@@ -6,7 +6,7 @@ mod fixture;
 mod names;
 mod openapi;
 mod recorded_call;
-// Shares this binary and its CLI runner, because each test binary adds link time.
+// Not a compatibility test. It is here to reuse `cli`, and because another test binary would add link time.
 mod orders;
 mod sale;
 mod upgrade;
@@ -15,5 +15,5 @@ use std::time::Duration;
 
 /// The commit of the released build.
 const RELEASED_COMMIT: &str = "6b473bf";
-/// Limit for every wait. Only a failing test reaches it.
+/// The timeout of every wait in these tests. Only a failing test reaches it.
 const TIMEOUT: Duration = Duration::from_secs(60);

@@ -1,5 +1,5 @@
-//! Every name that the released build exposes (flags, JSON fields, settings, metrics and error codes) still
-//! exists. The same code collects the names from both builds.
+//! Tests that this build still has every public name of the last release: flags, JSON fields, settings,
+//! metrics and error codes. The ignored `record` test saves the released binary's names as a fixture.
 
 use std::collections::BTreeSet;
 use std::process::Stdio;
@@ -37,9 +37,9 @@ async fn record() {
     fixture::write("openapi.json", format!("{document}\n"));
 }
 
-/// Returns the binary's names and its OpenAPI document.
+/// Runs the flashsale binary, and returns its public names and its OpenAPI document.
 async fn collect_public_names(metrics_reference: &str) -> (PublicNames, Value) {
-    // Some metrics exist only with TLS, a provider and a webhook, and only after a sale.
+    // Some metrics exist only after a sale, or only with TLS, a payment provider and a webhook configured.
     let receiver = WebhookReceiver::start().await;
     let mut cluster = Cluster::prepare(ClusterSettings {
         has_tls: true,
@@ -70,7 +70,7 @@ async fn collect_public_names(metrics_reference: &str) -> (PublicNames, Value) {
     let document = record_get(&cluster.api, 1, "/openapi.json").await.response;
     cluster.kill(&NODES);
     names.add_ready_line(&cluster, "simulator", "--port 0 --virtual-clock").await;
-    // `--port` is an alias that the help does not list.
+    // `--port` is a hidden alias that `add_flags` cannot find in the help, so check it by using it here.
     names.add_ready_line(&cluster, "up", "--port 0").await;
     (names, document)
 }
@@ -128,7 +128,7 @@ impl PublicNames {
             ("product adjust", "cap --delta -1 --reason damaged"),
             ("product pause", "cap"),
             ("product resume", "cap"),
-            // `demo` prints the same report.
+            // This also covers the `demo` command, which prints the same JSON report as `rehearse`.
             ("rehearse", "--product cap --rate 10 --duration 1"),
             ("product archive", "cap"),
             ("order list", &format!("--product {}", json_str(&order["product_id"]))),
@@ -205,8 +205,8 @@ impl PublicNames {
         }
     }
 
-    /// Adds the label values in the metrics reference, because one run produces only some of them.
-    /// `tests/e2e/metrics` checks the reference.
+    /// Adds the metric label values that `reference` (docs/metrics.md) documents, because one run produces
+    /// only some of them. The tests in `tests/e2e/metrics` check that document against the real metrics.
     fn add_label_values(&mut self, reference: &str) {
         for row in reference.lines().filter_map(|line| line.strip_prefix("| `")) {
             let [metric, _, labels, ..] = row.split(" | ").collect::<Vec<_>>()[..] else { continue };

@@ -9,7 +9,7 @@ use crate::recorded_call::{json_array, json_str};
 
 const REQUIRED_SUFFIX: &str = " is required";
 
-/// Lists the changes from the released document that would break a client.
+/// Lists the changes from the last release's OpenAPI document to `current` that would break a client.
 pub(crate) fn breaking_changes(current: &Value) -> Vec<String> {
     let (old, new) = (flatten_document(&released_document()), flatten_document(current));
     let is_required_input = |fact: &&String| fact.contains(" request") && fact.ends_with(REQUIRED_SUFFIX);
@@ -27,7 +27,7 @@ fn released_document() -> Value {
     serde_json::from_str(&fixture::read("openapi.json")).expect("valid JSON")
 }
 
-/// Flattens a document to lines such as `get /v1/orders 200 application/json.data[].id: "string"`.
+/// Flattens a document to facts: lines such as `get /v1/orders 200 application/json.data[].id: "string"`.
 fn flatten_document(document: &Value) -> BTreeSet<String> {
     let mut collector = DocumentFlattener { document, facts: BTreeSet::new() };
     for (path, operations) in object_members(&document["paths"]) {
@@ -96,7 +96,7 @@ impl<'a> DocumentFlattener<'a> {
         self.add_alternatives(location, json_array(&schema["anyOf"]));
     }
 
-    /// Adds the facts of `oneOf` or `anyOf` alternatives. A member is required only if every alternative
+    /// Adds the facts of `oneOf` or `anyOf` alternatives. A property is required only if every alternative
     /// requires it.
     fn add_alternatives(&mut self, location: &str, alternatives: &'a [Value]) {
         let facts_of = |schema| {

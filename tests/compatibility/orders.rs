@@ -1,4 +1,4 @@
-//! `flashsale order` against a real cluster.
+//! Tests of the `flashsale order` command against a real cluster.
 
 use std::collections::BTreeMap;
 use std::future::ready;
@@ -191,7 +191,8 @@ async fn only_a_webhook_that_names_returns_receives_them() {
         add_products(&cluster).await;
         let id = buy(&cluster, "cap", "ann", json!({})).await;
         run(&cluster, &format!("order return {id} --quantity 1")).await;
-        // Events arrive in order, so the refund shows that the return is not merely late.
+        // Events arrive in order. Once this later refund's event arrives, a missing return event must have
+        // been filtered out.
         run(&cluster, &format!("order refund {id}")).await;
         let events = wait_until_some("the refund is delivered", TIMEOUT, || {
             ready(Some(receiver.events().to_string()).filter(|events| events.contains(r#""type":"refund""#)))
@@ -233,8 +234,8 @@ async fn an_export_is_complete_or_fails() {
     assert_fails(&export_while_killing(&mut cluster, &[2, 3]).await, 1, "the export is incomplete");
 }
 
-/// Kills `nodes` during an export. The first page is larger than a pipe's buffer, so the export cannot
-/// request the second until the nodes are dead.
+/// Kills `nodes` during an export. The first page of orders is larger than the buffer of the stdout pipe,
+/// which is drained only after the kill. The export therefore cannot request the second page before then.
 async fn export_while_killing(cluster: &mut Cluster, nodes: &[u64]) -> Output {
     let mut export = command(cluster, "order export");
     let mut child = export.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the binary runs");

@@ -1,4 +1,5 @@
-//! Recorded API calls, and a comparison of their responses that allows only added fields.
+//! Records API calls and repeats them later. A later response may add fields, but must not change or remove
+//! any.
 
 use cluster::{Api, ApiRequest, ApiResponse};
 use serde::{Deserialize, Serialize};
@@ -16,7 +17,7 @@ pub(crate) struct RecordedCall {
 }
 
 impl RecordedCall {
-    /// Sends a request with the admin token.
+    /// Sends a request with the admin token, and records it with its response. The request must succeed.
     pub(crate) async fn record(api: &Api, node: u64, request: ApiRequest) -> RecordedCall {
         let ApiResponse { status, body: response, .. } = send_as_admin(api, node, request.clone()).await;
         let ApiRequest { method, path, buyer, idempotency_key, body, .. } = request;
@@ -24,8 +25,8 @@ impl RecordedCall {
         RecordedCall { method: method.to_string(), path, buyer, key: idempotency_key, body, status, response }
     }
 
-    /// Repeats the request and returns the differences. A request with an idempotency key must return the
-    /// stored response.
+    /// Repeats the request and returns how the response differs from the recorded one. If the request has an
+    /// idempotency key, the server must mark the response as a replay.
     pub(crate) async fn replay_and_compare(&self, api: &Api, node: u64) -> Vec<String> {
         let RecordedCall { method, path, buyer, key: idempotency_key, body, status, response } = self.clone();
         let location = format!("node {node}: {method} {path} ");
@@ -60,7 +61,7 @@ pub(crate) fn json_array(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// Lists what `actual` removed or changed. Added object members are allowed.
+/// Lists the values of `expected` that are missing or different in `actual`. Added object fields are allowed.
 pub(crate) fn breaking_differences(location: &str, expected: &Value, actual: &Value) -> Vec<String> {
     match (expected, actual) {
         (Value::Object(expected), Value::Object(actual)) => expected
@@ -75,7 +76,8 @@ pub(crate) fn breaking_differences(location: &str, expected: &Value, actual: &Va
                 breaking_differences(&format!("{location}[{index}]"), &expected[index], &actual[index])
             })
             .collect(),
-        // The ticket in the query string depends on the time of the request.
+        // `stream_url` has a signed token that depends on the time of the request, so compare only the part
+        // before the first `=`.
         (Value::String(expected), Value::String(actual))
             if location.ends_with(".stream_url")
                 && expected.split('=').next() == actual.split('=').next() =>

@@ -1,4 +1,5 @@
-//! A small sale that uses every released write route for products, reservations and orders, and a webhook receiver.
+//! Runs a small sale for the compatibility tests. The sale uses every released API route that writes
+//! products, reservations or orders. This module also has a webhook receiver that collects the sale's events.
 
 use std::future::{IntoFuture, ready};
 use std::sync::{Arc, Mutex};
@@ -20,7 +21,8 @@ struct SaleRecorder<'a> {
     calls: Vec<RecordedCall>,
 }
 
-/// Runs the sale through `node`, with one product group on each shard. Returns the calls that have an idempotency key.
+/// Runs the sale through `node`, with products on every shard. Returns the API calls that had an idempotency
+/// key.
 pub(crate) async fn run(api: &Api, node: u64, name: &str) -> Vec<RecordedCall> {
     let [first, second, third] = [0, 1, 2].map(|shard| Product::on_shard(shard, name, 0).id);
     let mut sale = SaleRecorder { api, node, name, calls: Vec::new() };
@@ -127,7 +129,7 @@ impl SaleRecorder<'_> {
     }
 }
 
-/// Waits until the object at `path` has the `expected` value at `pointer`, and returns the object.
+/// Polls the API resource at `path` until the JSON `pointer` has the `expected` value. Returns the resource.
 pub(crate) async fn await_field(api: &Api, node: u64, path: &str, pointer: &str, expected: &str) -> Value {
     wait_until_some(&format!("{path} is {expected}"), TIMEOUT, || async {
         let response = record_get(api, node, path).await.response;
@@ -169,7 +171,8 @@ impl WebhookReceiver {
         self.deliveries.lock().expect("not poisoned").clone().unwrap_or_default()
     }
 
-    /// Waits until every member of `expected`, an object keyed by event id, has been delivered.
+    /// Waits until every event in `expected` has been delivered. `expected` is a JSON object keyed by event
+    /// id.
     pub(crate) async fn await_events(&self, expected: &Value) {
         wait_until_empty("the webhook receives every event", TIMEOUT, || {
             ready(breaking_differences("", expected, &self.events()))
@@ -201,8 +204,8 @@ pub(crate) async fn poll_events(api: &Api, node: u64, cursor: &mut Option<String
     }
 }
 
-/// Waits until the webhook is subscribed on every shard. Returns a cursor after which every event reaches the
-/// webhook.
+/// Waits until every shard delivers its events to `receiver`. Returns a `GET /v1/events` cursor: every event
+/// after that cursor also reaches `receiver`.
 pub(crate) async fn await_subscription(cluster: &Cluster, receiver: &WebhookReceiver) -> Option<String> {
     let api = &cluster.api;
     for shard in 0..3 {

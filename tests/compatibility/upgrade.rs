@@ -1,5 +1,5 @@
-//! A rolling upgrade from the released binary, under purchases and with a webhook and a polling event
-//! consumer.
+//! Tests a rolling upgrade from the released binary to the current build. During the upgrade, buyers make
+//! purchases, a webhook receives events, and a client polls for events.
 
 mod checkout;
 
@@ -106,7 +106,8 @@ fn select_build(cluster: &mut Cluster, node: u64, build: Build) {
     cluster.timeline.record(format!("node {node} gets the {build:?} build"));
     let released = std::env::var("FLASHSALE_RELEASED_BIN").expect("FLASHSALE_RELEASED_BIN is set");
     cluster.node(node).set_launcher(match build {
-        // A launcher's first argument is the current binary; `shift` drops it.
+        // The launcher is a wrapper command that receives the current binary as its first argument. `shift`
+        // drops that argument, and the shell runs the released binary instead.
         Build::Released => ["/bin/sh", "-c", r#"shift; exec "$0" "$@""#, &released].map(String::from).into(),
         Build::Current => Vec::new(),
     });
@@ -118,7 +119,8 @@ async fn restart_with_build(cluster: &mut Cluster, node: u64, build: Build) {
     cluster.start_and_wait(&[node]).await;
 }
 
-/// Keeps node 3 down until the upgraded nodes have compacted the entries it needs.
+/// Makes node 3, which runs the released build, install snapshots written by the current build. Keeps node 3
+/// down until the upgraded nodes have compacted the log entries that it is missing.
 async fn install_snapshots_on_released_node(cluster: &mut Cluster) {
     let replica = async |api: &Api, node, shard| api.shard(node, shard).await?.replica(node);
     let api = &cluster.api.clone();
@@ -142,7 +144,7 @@ async fn install_snapshots_on_released_node(cluster: &mut Cluster) {
         .await;
     }
     cluster.start_and_wait(&[3]).await;
-    // Node 3's log is far below the size at which it would take a snapshot itself.
+    // Node 3's log is too small to trigger a snapshot, so any snapshot that it has came from a leader.
     for shard in SHARDS {
         wait_until("the released node installs an upgraded leader's snapshot", TIMEOUT, || async {
             let index =
@@ -195,8 +197,8 @@ async fn verify_replays(api: &Api, writes: &[RecordedCall]) {
     }
 }
 
-/// Returns requests that need the current state machine version, each with a part of its expected
-/// response.
+/// Returns requests with field values that only the current state machine version accepts. Each comes with a
+/// part of its expected response.
 fn requests_with_new_values() -> [(ApiRequest, Value); 3] {
     let mut product = Product::new("with-sku", 10).to_json();
     product["sku"] = json!("Größe-M");
@@ -210,8 +212,8 @@ fn requests_with_new_values() -> [(ApiRequest, Value); 3] {
 }
 
 /// Returns requests to routes that the released build lacks, each with a part of its expected response. The
-/// empty queue in the first response shows that the earlier join requests, which the mixed-version cluster
-/// refused, had no effect.
+/// test also sends them before the upgrade is complete, when they must be refused. The first response expects
+/// an empty queue, which shows that the refused join requests had no effect.
 fn requests_to_new_routes() -> [(ApiRequest, Value); 2] {
     let queue = json!({"mode": "queue", "max_active": 1, "paused": true});
     let set_mode = ApiRequest::new(Method::PUT, "/v1/groups/plain/access").body(queue);
@@ -222,7 +224,8 @@ fn requests_to_new_routes() -> [(ApiRequest, Value); 2] {
     ]
 }
 
-/// Polls the nodes in turn with one cursor, so that each build reads the other's cursors.
+/// Polls the nodes for events in turn. Shares one cursor among them, so that each build must accept the
+/// cursors of the other build.
 async fn poll_events_until_stopped(api: Api, mut cursor: Option<String>, stop: StopSignal) -> Vec<Value> {
     let (mut events, mut interval) = (Vec::new(), tokio::time::interval(Duration::from_millis(50)));
     for node in NODES.into_iter().cycle() {
@@ -236,7 +239,8 @@ async fn poll_events_until_stopped(api: Api, mut cursor: Option<String>, stop: S
     events
 }
 
-/// Checks that every granted reservation has an event, and that both consumers received every event.
+/// Checks that every granted reservation has an event, and that the webhook receiver and the polling client
+/// both received every event.
 async fn verify_events(
     stored: &[Value],
     polled: &[Value],

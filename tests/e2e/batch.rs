@@ -1,4 +1,4 @@
-//! Batches of reservation attempts during a failover.
+//! Tests batches of reservation requests during a failover.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -58,7 +58,7 @@ async fn batches_sell_exactly_the_stock_when_the_leader_is_killed() {
         }
         outcomes
     };
-    // The other batches are in flight when the first one is answered.
+    // Kill the leader as soon as one batch is answered, while the other batches are still in flight.
     let kill = async {
         answered.notified().await;
         cluster.kill(&[leader]);

@@ -1,4 +1,4 @@
-//! A node that verifies CAPTCHA tokens with a `siteverify` service on loopback.
+//! Tests how a node verifies CAPTCHA tokens, using a fake `siteverify` service on a loopback address.
 
 use axum::Router;
 use axum::http::StatusCode;
@@ -6,7 +6,8 @@ use axum::routing::post;
 use cluster::{Cluster, ClusterSettings, Product, http_client_builder};
 use serde_json::{Value, json};
 
-/// Responds with the status and body that the token contains.
+/// Fakes the CAPTCHA provider's verification endpoint. Each test token has the form `STATUS BODY`, and the
+/// handler responds with that status and body.
 async fn siteverify(form: String) -> (StatusCode, String) {
     let (_, token) =
         form_urlencoded::parse(form.as_bytes()).find(|(name, _)| name == "response").expect("a token");

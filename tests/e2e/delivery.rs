@@ -1,4 +1,5 @@
-//! Tests webhook delivery of stored events: batches, outages, `sink status` and `sink replay`.
+//! Tests the delivery of events to a webhook: batching, outages, and the CLI commands `sink status` and
+//! `sink replay`. The CLI calls any destination of events a sink.
 
 use std::collections::BTreeSet;
 use std::future::{IntoFuture, ready};
@@ -21,12 +22,12 @@ const PRODUCT: &str = "ticket";
 /// Time allowed for each wait. It exceeds the longest delay between delivery retries.
 const TIMEOUT: Duration = Duration::from_secs(180);
 
-/// A request that the receiver accepted.
+/// A webhook request that the test's receiver accepted.
 #[derive(Clone, Debug)]
 struct Delivery {
     id: String,
     missed_events: u64,
-    /// The sequence number of each event, and the id of its object.
+    /// Each event's sequence number, and the id of the object (such as an order) that the event describes.
     events: Vec<(u64, String)>,
 }
 
@@ -45,7 +46,8 @@ impl WebhookReceiver {
         self.0.lock().expect("lock is not poisoned")
     }
 
-    /// Waits until the deliveries contain all `orders`, then removes and returns them.
+    /// Waits until every id in `orders` has been delivered. Removes and returns all deliveries received so
+    /// far.
     async fn wait_for_orders(&self, orders: &BTreeSet<String>) -> Vec<Delivery> {
         let (mut deliveries, mut pending) = (Vec::new(), orders.clone());
         let poll = || {
@@ -73,8 +75,8 @@ async fn receive(
     }
     let summarize = |event: &Value| {
         let id: EventId = event["id"].as_str().expect("an id").parse().expect("an event id");
-        // Without its top two bits, which are the same in every id, this part of the id is the sequence
-        // number.
+        // The "random" bits of an event id hold the event's sequence number, below two constant top bits. The
+        // shifts clear those two bits.
         (id.random_bits() << 2 >> 2, event["data"]["id"].as_str().expect("an id").to_owned())
     };
     state.deliveries.push(Delivery {
@@ -157,7 +159,8 @@ async fn outage_shows_on_every_node_and_backlog_arrives_in_full_batches() {
 
     receiver.state().is_up = true;
     let deliveries = receiver.wait_for_orders(&orders).await;
-    // The first batch was formed during the sale, and retries do not extend it.
+    // The first batch may be short, because it was formed while orders were still being placed and retries do
+    // not extend it. The last batch holds the remainder.
     let sizes: Vec<usize> = deliveries.iter().map(|delivery| delivery.events.len()).collect();
     assert!(sizes[1..sizes.len() - 1].iter().all(|&size| size == 7), "{sizes:?}");
     assert_eq!((sizes.iter().sum(), sizes.iter().max()), (30, Some(&7)));
@@ -188,8 +191,8 @@ async fn replay_repeats_events_with_new_delivery_ids() {
 
 #[tokio::test]
 async fn every_order_of_a_large_sale_arrives_after_an_outage_and_a_failover() {
-    // Both test sizes emit over 32 MiB of events, which is more than version 1 of the state machine kept in
-    // memory for a shard.
+    // Both the short and the full run emit over 32 MiB of events. That is more than version 1 of the state
+    // machine kept in memory for a shard, so the test shows that this limit no longer applies.
     let (order_count, metadata_keys) = by_test_run_length((800, 30), (200_000, 0));
     let (mut cluster, receiver) =
         start_with_webhook(ClusterSettings::default(), "events = [\"order\"]").await;

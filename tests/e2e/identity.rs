@@ -1,4 +1,4 @@
-//! A node that fetches its JWT keys from an identity provider on loopback, through a rotation and outages.
+//! Tests that a node fetches its JWT keys from a mock identity provider, across key rotation and outages.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

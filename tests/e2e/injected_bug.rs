@@ -1,7 +1,7 @@
 //! Injects a bug into real nodes to verify that the cluster invariant checks detect it.
 //!
-//! Bug injection is compiled in only when the nodes are built together with the simulation (`cargo test
-//! --workspace`), so benchmarked binaries never contain it.
+//! Only a build that includes the simulation crate (`cargo test --workspace`) compiles the injectable bugs
+//! into the nodes. Benchmarked binaries therefore never contain them.
 
 use std::panic::AssertUnwindSafe;
 
@@ -19,8 +19,8 @@ async fn double_release_of_units_is_detected() {
         .await
         .expect_err("the injected bug was not detected; was the whole workspace built?");
     let message = payload.downcast::<String>().expect("panic payload is a string");
-    // Nodes freeze a product whose stock is inconsistent, so a buyer may get `sale_paused` before the audit
-    // runs. Nothing else pauses the sale in this test.
+    // Either symptom proves that the bug was detected. The stock audit may fail, or a node may first freeze
+    // the inconsistent product, so that a buyer gets `sale_paused`. Nothing else pauses this sale.
     assert!(message.contains("sale_paused") || message.contains("the audit of node"), "{message}");
 }
 

@@ -1,4 +1,4 @@
-//! A cluster in which one node is close to its memory limit.
+//! Tests a cluster in which one node is short of memory.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use cluster::{Cluster, ClusterSettings, Product, ReserveAttempt, confirm_request
 const MEMORY_LIMIT_ENV: &str = "FLASHSALE__LIMITS__MEMORY_BYTES";
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Waits until a new buyer's request for a shoe gets `status`.
+/// Tries to reserve the product `shoe`, each time as a new buyer, until the response has `status`.
 async fn wait_for_reserve_status(cluster: &Cluster, node: u64, status: u16) {
     wait_until(&format!("a new hold gets {status}"), TIMEOUT, || async {
         let buyer = uuid::Uuid::new_v4().to_string();

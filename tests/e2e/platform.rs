@@ -1,4 +1,5 @@
-//! A cluster whose nodes switch between the Linux and the portable platform implementation.
+//! Tests both implementations of the operating system layer: the Linux one and the portable one.
+//! `FLASHSALE_PLATFORM` selects which one a node uses.
 
 use cluster::{Cluster, ClusterSettings, Product, ReserveAttempt};
 use rustix::fs::OFlags;

@@ -1,4 +1,4 @@
-//! `GET /v1/stats` reports the whole cluster from any node, also when other nodes fail.
+//! Tests that `GET /v1/stats` on any node reports on the whole cluster, even when other nodes fail.
 
 use std::time::Duration;
 
@@ -31,7 +31,8 @@ fn column(list: &Value, pointer: &str) -> Value {
     list.as_array().expect("an array").iter().map(|item| json!(item.pointer(pointer))).collect()
 }
 
-/// Creates a queue with one waiting buyer, a draw (lottery) with one entry, and an archived product.
+/// Creates three product groups: one with a buyer waiting in its queue, one with an entry in its lottery
+/// draw, and one whose product is archived.
 async fn add_other_groups(cluster: &Cluster) {
     for id in ["bag", "cap", "hat"] {
         cluster.api.put_product(&Product::new(id, 1)).await;

@@ -83,7 +83,8 @@ async fn changes_are_streamed_by_every_node() {
         stock.wait_for("held", 1).await;
     }
 
-    // A graceful shutdown ends the node's streams cleanly, and browsers resume them on another node.
+    // A graceful shutdown ends the node's streams cleanly, and browsers resume them on another node. The last
+    // event id is a ticket (a signed access token), which works even if the ticket in the URL has expired.
     let (mut stream, ticket) = reservation_streams.remove(2);
     assert!(cluster.stop(3).await.success());
     assert!(stream.next().await.is_none());

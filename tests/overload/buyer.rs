@@ -18,7 +18,7 @@ pub(crate) const PRODUCT: &str = "shoe";
 static NEXT_REQUEST_NUMBER: AtomicU64 = AtomicU64::new(0);
 const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 
-/// A buyer. Its backoff does not elapse between calls to [`Buyer::run_until`].
+/// A buyer with one connection. Its backoff is paused between calls to [`Buyer::run_until`].
 struct Buyer {
     address: SocketAddr,
     stream: Option<TcpStream>,
@@ -75,7 +75,7 @@ impl Buyer {
         match response.status {
             200..300 => stats.record_grant(sent_at.elapsed()),
             _ if response.code == "overloaded" => stats.shed_count += 1,
-            // For example `unavailable`, if a node was descheduled briefly during an election.
+            // For example `unavailable`, if the OS briefly descheduled a node during an election.
             status => *stats.other_outcomes.entry(format!("{status} {}", response.code)).or_default() += 1,
         }
         Ok(response.retry_after.unwrap_or_default())
@@ -85,7 +85,7 @@ impl Buyer {
 struct ReserveResponse {
     status: u16,
     retry_after: Option<Duration>,
-    /// The problem code, or empty if the response is not a problem.
+    /// The `code` field of an error response's body, or empty if there is none.
     code: String,
 }
 
@@ -132,7 +132,8 @@ impl BuyerPool {
         let run_buyer =
             |mut buyer: Buyer| async move { (buyer.run_until(started_at + duration).await, buyer) };
         let results = self.0.drain(..).map(run_buyer).collect::<JoinSet<_>>().join_all().await;
-        // A buyer whose backoff extends past the deadline returns early, and all of them may do so.
+        // A buyer returns early if its backoff extends past the deadline. All buyers may do so, so wait for
+        // the rest of `duration` here.
         tokio::time::sleep_until((started_at + duration).into()).await;
         let mut total = LoadStats::default();
         total.elapsed = started_at.elapsed();

@@ -7,14 +7,14 @@ use cluster::{Cluster, ClusterSettings, NODES, Product};
 use crate::buyer::{BuyerPool, PRODUCT};
 use crate::stats::LoadStats;
 
-/// The memory that node 1 prefaults.
+/// The amount of memory that node 1 prefaults (touches in advance). The other nodes serve as the baseline.
 const PREFAULT_BYTES: u64 = 256 << 20;
-/// Number of holds to create: enough to cause most of a node's page faults, while using only a small part of
-/// the prefaulted memory.
+/// Number of holds to create. They must cause most of a baseline node's page faults, but use only a small
+/// part of the prefaulted memory.
 const HOLD_COUNT: u64 = 30_000;
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// Length of the warm-up. It exceeds the one second after which the allocator returns free memory to the OS
-/// by default.
+/// Length of the warm-up. By default, the allocator returns free memory to the OS after one second. The
+/// warm-up is longer, so the test fails if the prefaulted memory is returned.
 const WARM_UP: Duration = Duration::from_secs(2);
 /// Length of each round of load, short enough that a fast machine does not overshoot `HOLD_COUNT` by much.
 const LOAD_ROUND_DURATION: Duration = Duration::from_millis(200);

@@ -1,6 +1,6 @@
-//! Overloads a cluster with ten times the baseline number of buyers, which gives each node about three times
-//! its in-flight limit. There must be no elections, admitted requests must be served in time, operator
-//! requests must succeed, and memory must stay bounded.
+//! Overloads a cluster with ten times as many buyers as in a first phase of normal load (the baseline). Each
+//! node then gets about three times its limit of in-flight requests. There must be no Raft elections,
+//! admitted requests must be served in time, operator requests must succeed, and memory must stay bounded.
 //!
 //! The long test takes two minutes and prints its measurements. Set `FLASHSALE_BIN` to test another binary.
 //!

@@ -1,8 +1,8 @@
-//! One overload run: a baseline, sustained tenfold load, and then short rounds that alternate between the two
-//! loads.
+//! One run of the overload test: a baseline load, a sustained tenfold load, and then short rounds that
+//! alternate between the two loads.
 //!
 //! The speed of a virtual machine drifts, so measurements taken a minute apart can differ by over 10% under
-//! the same load. Short alternating rounds see the same machine, state and snapshots (docs/performance.md).
+//! the same load. Alternating in short rounds measures both loads under the same conditions.
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +13,8 @@ use crate::stats::LoadStats;
 
 /// The ratio of overload buyers to baseline buyers.
 const OVERLOAD_FACTOR: usize = 10;
-/// Memory allowed per grant, for the hold, buyer, idempotency key, events and list entries.
+/// Memory growth allowed for each granted reservation, including its buyer, idempotency key, events and list
+/// entries.
 const BYTES_PER_GRANT: u64 = 1 << 10;
 /// Additional memory growth allowed for connection buffers and bounded queues.
 const OVERHEAD_BYTES: u64 = 256 << 20;
@@ -24,7 +25,8 @@ const GOODPUT_RATIO_MIN: f64 = 0.8;
 /// Like `GOODPUT_RATIO_MIN`, for phases that are far apart in time. It is lower, because the machine's speed
 /// drifts.
 const SUSTAINED_GOODPUT_RATIO_MIN: f64 = 0.6;
-/// Length of a baseline round: too short for a node's adaptive `Retry-After` to decay.
+/// A baseline round is kept short, so that the `Retry-After` delay that a node raised under overload does not
+/// decay before the next overload round.
 const BASELINE_ROUND_DURATION: Duration = Duration::from_millis(500);
 /// Length of an overload round: long enough to serve all buyers about a dozen times.
 const OVERLOAD_ROUND_DURATION: Duration = Duration::from_millis(1_500);
@@ -34,7 +36,8 @@ const P99_LATENCY_MAX: Duration = Duration::from_secs(4);
 pub(crate) struct OverloadPlan {
     /// The number of buyers at baseline.
     pub(crate) baseline_buyers: usize,
-    /// The `[limits]` section. Each node's in-flight limit should equal `baseline_buyers`.
+    /// The `[limits]` section of the nodes' configuration. It should limit each node to `baseline_buyers`
+    /// requests in flight.
     pub(crate) limits_toml: &'static str,
     /// Length of the baseline phase.
     pub(crate) baseline_duration: Duration,
@@ -54,7 +57,7 @@ pub(crate) struct OverloadRun {
     round_totals: [LoadStats; 2],
     status_polls: PollStats,
     terms_before_and_after: [Vec<u64>; 2],
-    /// The memory of each node before and after, in bytes.
+    /// The memory of each node before and after the overload, in bytes.
     memory_before_and_after: Vec<(u64, u64)>,
 }
 
@@ -205,7 +208,7 @@ async fn shard_terms(cluster: &Cluster) -> Vec<u64> {
     shards.iter().map(|shard| shard.term).collect()
 }
 
-/// The results of the status requests.
+/// The results of [`poll_status`].
 #[derive(Clone, Debug, Default)]
 struct PollStats {
     succeeded: u64,

@@ -11,9 +11,10 @@ pub(crate) struct LoadStats {
     pub(crate) elapsed: Duration,
     /// Number of requests refused as `overloaded`.
     pub(crate) shed_count: u64,
-    /// Counts of all other responses and connection errors.
+    /// The count of each remaining outcome: connection errors, and responses that are neither a successful
+    /// reservation nor `overloaded`.
     pub(crate) other_outcomes: BTreeMap<String, u64>,
-    /// The latency of each granted request.
+    /// The latency of each granted (successful) reservation request.
     latencies: Vec<Duration>,
 }
 
@@ -26,13 +27,14 @@ impl LoadStats {
         self.latencies.len() as u64
     }
 
-    /// Returns the grants per second.
+    /// Returns the number of granted reservations per second.
     #[expect(clippy::cast_precision_loss, reason = "the counts are far below 2^52")]
     pub(crate) fn goodput(&self) -> f64 {
         self.grant_count() as f64 / self.elapsed.as_secs_f64()
     }
 
-    /// Returns the highest latency of granted requests, ignoring the slowest `tail_permille` per thousand.
+    /// Returns a latency percentile of the granted requests. `tail_permille` is the share of requests that
+    /// are slower, in thousandths: 10 gives p99.
     pub(crate) fn tail_latency(&self, tail_permille: usize) -> Duration {
         let mut latencies = self.latencies.clone();
         latencies.sort_unstable();

@@ -1,4 +1,5 @@
-//! Tests of the sinks against real servers. They are ignored by default; `.ci/sinks` runs them.
+//! Tests the sinks, which write the cluster's events to PostgreSQL or Kafka. The tests need real servers, so
+//! they are ignored by default. The script `.ci/sinks` runs them.
 
 #[cfg(feature = "kafka")]
 mod kafka;

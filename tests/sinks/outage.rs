@@ -1,6 +1,6 @@
-//! A whole sale runs while every event consumer (webhook, PostgreSQL, Kafka) is down, leaders are killed and
-//! a node is replaced. Each consumer must then receive every order, in sequence for each product.
-//! `FLASHSALE_ORDERS` sets the number of orders.
+//! Runs a whole sale while every event consumer (webhook, PostgreSQL, Kafka) is down. During the sale,
+//! leaders are killed and a node is replaced. Once the consumers are back, each must receive every order, in
+//! sequence for each product. The environment variable `FLASHSALE_ORDERS` sets the number of orders.
 
 #![allow(clippy::print_stdout, reason = "the campaign prints its times")]
 
@@ -30,7 +30,7 @@ fn order_count() -> usize {
     env_number("FLASHSALE_ORDERS").unwrap_or(by_test_run_length(2_000, 100_000))
 }
 
-/// Returns the time allowed for each step. It exceeds the longest delay between delivery attempts.
+/// Returns the time allowed for each step of the test. It exceeds the longest delay between delivery retries.
 fn step_timeout() -> Duration {
     Duration::from_secs(120) + Duration::from_millis(order_count() as u64 / 2)
 }
@@ -65,7 +65,7 @@ async fn every_order_arrives_in_order_after_a_sale_without_consumers() {
         load.sell_during_fault(count / 3 * 2..count, replace_leader(&mut cluster, 2, &sections)).await,
     );
     println!("sold {count} orders in {:.1?}", started_at.elapsed());
-    // The new node must deliver events from before it joined.
+    // Wait until the new node leads a shard, so that it has to deliver events from before it joined.
     let is_leading = async || cluster.api.leaders(NEW_NODE).await.contains(&Some(NEW_NODE));
     wait_until("the new node leads a shard", step_timeout(), is_leading).await;
 
@@ -104,7 +104,7 @@ fn append_config_sections(path: &Path, sections: &str) {
     fs::write(path, config + sections).expect("the configuration is written");
 }
 
-/// Creates free products, so that one request makes an order.
+/// Creates products that cost nothing, so that a purchase becomes an order without a payment step.
 async fn create_products(cluster: &Cluster, stock: usize) -> Vec<String> {
     let mut ids = Vec::new();
     for number in 0..SHARDS * PRODUCTS_PER_SHARD {
@@ -142,7 +142,8 @@ async fn replace_leader(cluster: &mut Cluster, shard: u16, sections: &str) {
     let is_up = async || cluster.api.client.send(NEW_NODE, &health_check).await.is_ok();
     wait_until("the new node responds", step_timeout(), is_up).await;
 
-    // `Cluster::cli` allows too little time to copy a large sale.
+    // Run the CLI directly, because the timeout of `Cluster::cli` is too short to copy a large sale's data to
+    // the new node.
     let args =
         format!("cluster replace --old {old} --new {NEW_NODE} --peer {}", cluster.ports.peer(NEW_NODE));
     let mut command =
@@ -198,7 +199,7 @@ type ListedOrders<'a> = HashMap<OrderId, (&'a str, SystemTime)>;
 async fn list_all_orders<'a>(cluster: &Cluster, products: &'a [String]) -> ListedOrders<'a> {
     let mut listed = ListedOrders::new();
     for product in products {
-        // A follower's list may be behind.
+        // Ask the leader, because a follower's list may be behind.
         let list = async || list_orders(&cluster.api, cluster.leader_of(product).await, product).await;
         for order in wait_until_some("the orders are listed", step_timeout(), list).await {
             listed.insert(order.id.parse().expect("an order id"), (product, order.created_at));

@@ -13,8 +13,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{MissedTickBehavior, interval};
 
-/// Number of connections. Each sends `REQUESTS_PER_CLIENT` reservation requests, one per `REQUEST_INTERVAL`, for a total of
-/// 4,000 per second.
+/// Number of concurrent clients. Each sends one reservation request per `REQUEST_INTERVAL` on its own
+/// connection, so together they send 4,000 per second.
 const CLIENTS: u32 = 32;
 const REQUEST_INTERVAL: Duration = Duration::from_millis(8);
 const REQUESTS_PER_CLIENT: u32 = 1_250;

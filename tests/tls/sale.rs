@@ -15,15 +15,16 @@ use tokio::time::timeout;
 const STOCK: u64 = 400;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Connects to node 2's peer port with the given client certificate and key, and returns all that it sends.
+/// Connects to node 2's peer port, with `identity` as the client certificate and key. Returns all bytes that
+/// the node sends.
 async fn probe_peer_port(cluster: &Cluster, identity: Option<[&Path; 2]>) -> Vec<u8> {
     let connector = tls_connector(&cluster.certificate_path("ca.crt"), identity, &[b"flashsale-peer"]);
     let node = cluster.ports.peer(2);
     let stream = TcpStream::connect(node).await.expect("node is listening");
     let mut stream = connector.connect(node.ip().into(), stream).await.expect("node certificate is trusted");
     let mut received = Vec::new();
-    // Send the start of a frame only. If the certificate is trusted, the node waits for the rest until the
-    // hello times out.
+    // Send only the start of a frame. A node that trusts the certificate waits for the rest until the peer
+    // protocol's handshake times out.
     stream.write_all(&[100, 0, 0, 0, 1]).await.ok();
     timeout(TIMEOUT, stream.read_to_end(&mut received)).await.expect("node closes the connection").ok();
     received

@@ -12,12 +12,13 @@ const IDLE_WINDOWS_MAX: usize = 100;
 /// CPU time in nanoseconds per thread group.
 pub type CpuTimes = BTreeMap<&'static str, u64>;
 
-/// Returns a process's CPU time so far. Threads that have exited count as `rest`, with a resolution of 10 ms.
+/// Returns a process's CPU time so far. The time of threads that have exited is added to the group `"rest"`,
+/// and is accurate only to 10 ms.
 pub fn nanos_by_thread_group(pid: i32) -> CpuTimes {
     let mut cpu_times = CpuTimes::new();
     let process = Process::new(pid).unwrap();
     for task in process.tasks().unwrap().flatten() {
-        // The thread may have exited since it was listed.
+        // Skip a thread that has exited since it was listed.
         if let (Ok(stat), Ok(times)) = (task.stat(), task.schedstat()) {
             *cpu_times.entry(thread_group(&stat.comm)).or_default() += times.sum_exec_runtime;
         }

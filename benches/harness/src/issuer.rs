@@ -18,7 +18,7 @@ pub const AUDIENCE: &str = "shop";
 const KEY_ID: &str = "benchmark-key-1";
 const TOKEN_LIFETIME: Duration = Duration::from_secs(86_400);
 
-/// Signs tokens of equal length, each for a new buyer.
+/// Signs JWTs. Each token names a new buyer, and all tokens have the same length.
 pub struct TokenIssuer {
     key: EcdsaKeyPair,
     key_file: NamedTempFile,

@@ -17,11 +17,11 @@ use crate::workload::{RequestTemplate, StatusCounter, Workload};
 pub const IN_STOCK_PRODUCT: &str = "plenty";
 /// One in this many open-loop requests is for the in-stock product.
 const REQUESTS_PER_IN_STOCK_REQUEST: u64 = 1_000;
-/// HTTP statuses of a reservation request.
+/// HTTP statuses of a granted and of a refused reservation request.
 pub const STATUS_GRANTED: u16 = 201;
 pub const STATUS_REFUSED: u16 = 409;
-/// JWTs to sign in advance for each millisecond of a run. If the server is faster than this, the run ends
-/// early, when the tokens are used up.
+/// JWTs to sign in advance for each millisecond of a run. If the server handles requests faster than this,
+/// the tokens are used up and the run ends early.
 const TOKENS_PER_MILLI: u128 = 25;
 
 /// Clients whose connections stay open across runs, so that connection setup and teardown are measured only
@@ -72,15 +72,16 @@ impl HttpClients {
         HttpClients { clients, workload: workload.clone(), runtime }
     }
 
-    /// Counts the attempts in the clients' latest responses. Returns how many had `status`, and how many did
-    /// not. Use it to count the requests that the clients send when they connect, which belong to no run.
+    /// Counts the reservation results in each client's latest response; a batch response has several. Returns
+    /// how many had `status`, and how many did not. Use it for the request that each client sends when it
+    /// connects, because no run counts that request.
     pub fn count_last_responses(&self, status: u16) -> (u64, u64) {
         let counter = StatusCounter::new(&self.workload, status);
         let counts = self.clients.iter().map(|client| counter.count(&client.response));
         counts.fold((0, 0), |sums, (matching, others)| (sums.0 + matching, sums.1 + others))
     }
 
-    /// Signs the tokens for a run of `duration`. Call this before starting a measurement that would otherwise
+    /// Signs the JWTs for a run of `duration`. Call this before starting a measurement that would otherwise
     /// include the time to sign them.
     pub fn presign_tokens(&self, duration: Duration) {
         if let Some(issuer) = self.workload.issuer_of_new_buyers() {

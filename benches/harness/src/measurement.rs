@@ -1,4 +1,4 @@
-//! Results of a load run, statistics over rounds, and the disk's sync latency.
+//! Records the results of a benchmark run, summarizes repeated rounds, and measures the disk's sync latency.
 
 use std::cell::RefCell;
 use std::os::unix::fs::FileExt;
@@ -17,7 +17,7 @@ pub struct LoadResult {
     /// Number of reservation requests with any other result.
     pub unexpected_count: u64,
     pub elapsed: Duration,
-    /// CPU time of the clients' thread, in nanoseconds.
+    /// CPU time of the thread that runs the benchmark clients, in nanoseconds.
     pub client_cpu_nanos: u64,
     /// Latency per call, in microseconds. One call to the batch endpoint or over the node-to-node protocol
     /// carries many reservation requests.
@@ -25,7 +25,8 @@ pub struct LoadResult {
 }
 
 impl LoadResult {
-    /// Measures `run`, which records its requests in the result that it is given.
+    /// Calls `run` with an empty result in which to record its requests. Returns that result, with the
+    /// elapsed time and this thread's CPU time filled in.
     pub fn measure(run: impl FnOnce(Rc<RefCell<LoadResult>>)) -> LoadResult {
         let (cpu_before, started_at) = (thread_cpu_nanos(), Instant::now());
         let (elapsed, latency_us) = (Duration::ZERO, Histogram::new(3).unwrap());
@@ -74,16 +75,16 @@ pub fn min_median_max<R>(rounds: &[R], metric: impl Fn(&R) -> f64) -> [f64; 3] {
     [values[0], values[values.len() / 2], values[values.len() - 1]]
 }
 
-/// Returns the minimum, median and maximum ratio of `metric` to its value in `baseline`.
+/// Returns the minimum, median and maximum of the ratios between `metric` in `rounds` and in `baseline`.
 ///
-/// Ratios are taken round by round because the machine's speed drifts.
+/// Each round is compared with the baseline round of the same index, because the machine's speed drifts.
 pub fn ratio_min_median_max<R>(rounds: &[R], baseline: &[R], metric: impl Fn(&R) -> f64) -> [f64; 3] {
     let pairs: Vec<_> = rounds.iter().zip(baseline).collect();
     min_median_max(&pairs, |(round, baseline)| metric(round) / metric(baseline))
 }
 
-/// Returns the median time in microseconds to overwrite one page of a file and `fdatasync` it. The rate of
-/// granted reservations depends on this latency.
+/// Returns the median time in microseconds to overwrite one page of a file and `fdatasync` it. The server
+/// syncs its log before it grants a reservation, so this latency limits the reservation rate.
 pub fn measure_fdatasync_micros() -> f64 {
     let file = tempfile::tempfile().unwrap();
     let write_pages = |byte| {
@@ -95,7 +96,7 @@ pub fn measure_fdatasync_micros() -> f64 {
         };
         (0..SYNC_PROBE_PAGES).map(write_page).collect::<Vec<_>>()
     };
-    // Allocate the file's blocks before measuring, as the log does for its segments.
+    // Allocate the file's blocks before measuring, because the server also preallocates its log files.
     write_pages(0);
     min_median_max(&write_pages(1), |elapsed| elapsed.as_secs_f64() * 1e6)[1]
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser};
 
-/// Run length and output options. Also accepts `--bench`, which cargo passes.
+/// Options for the duration and output of a benchmark. Also accepts `--bench`, which cargo passes.
 #[derive(Parser)]
 pub struct RunOptions {
     /// Run one short round as a smoke test.
@@ -14,8 +14,8 @@ pub struct RunOptions {
     /// Number of rounds.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..))]
     rounds: u16,
-    /// Length of a round in seconds. If the machine's speed drifts, many short rounds resolve small
-    /// differences better.
+    /// Length of a round in seconds. If the machine's speed drifts, many short rounds detect small
+    /// differences better than a few long ones.
     #[arg(long, default_value_t = 4.0, value_parser = parse_seconds)]
     seconds: f64,
     /// Print the results as one JSON object.
@@ -62,7 +62,7 @@ pub struct AnalysisOptions {
 }
 
 impl AnalysisOptions {
-    /// Returns how long to sample, or `None` if profiling is off.
+    /// Returns how long to run the profiler, or `None` if profiling is off.
     pub fn profile_duration(&self) -> Option<Duration> {
         self.stages.then_some(Duration::from_secs(5))
     }

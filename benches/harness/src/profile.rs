@@ -1,4 +1,4 @@
-//! Breaks down CPU time by stage and by function using `perf`.
+//! Uses `perf` to break down a server's CPU time by function and by stage of request handling.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,7 +12,7 @@ const SAMPLE_FREQUENCY_HZ: &str = "4999";
 /// Number of functions to report.
 const TOP_FUNCTIONS: usize = 20;
 
-/// Stages of the request path, with the path prefixes of their functions. The first match wins.
+/// Stages of request handling. A function belongs to the first stage that lists a prefix of its Rust path.
 const STAGES: [(&str, &[&str]); 11] = [
     ("HTTP", &["hyper", "http", "axum", "matchit", "tower"]),
     ("gateway", &["gateway", "flashsale", "serde", "telemetry", "sha2", "uuid", "humantime"]),

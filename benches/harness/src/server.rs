@@ -18,7 +18,7 @@ const AMPLE_STOCK: u32 = 999_000_000;
 /// Maximum number of threads that create products.
 const CREATE_THREADS: usize = 16;
 
-/// A running server, stopped on drop.
+/// A running server or local cluster, started as one child process and stopped on drop.
 pub struct ServerProcess {
     pub addresses: Vec<SocketAddr>,
     pub pids: Vec<i32>,
@@ -36,13 +36,13 @@ pub struct DatabaseProcess {
     pub dir: TempDir,
 }
 
-/// Returns the flashsale binary to measure: `FLASHSALE_BIN` if set, otherwise `default`.
+/// Returns the flashsale binary to measure: `$FLASHSALE_BIN` if set, otherwise `default`.
 pub fn binary_under_test(default: &str) -> PathBuf {
     PathBuf::from(std::env::var_os("FLASHSALE_BIN").unwrap_or_else(|| default.into()))
 }
 
 pub fn http_client() -> reqwest::blocking::Client {
-    // Fails only if a crypto provider is already installed.
+    // This fails only if a crypto provider is already installed, so the error is ignored.
     drop(rustls::crypto::ring::default_provider().install_default());
     reqwest::blocking::Client::builder().tls_certs_only([]).no_proxy().build().unwrap()
 }
@@ -53,7 +53,7 @@ impl ServerProcess {
         ServerProcess::start_cluster_with_flags(binary, &[], settings)
     }
 
-    /// Starts a cluster like [`ServerProcess::start_cluster`], with further `flags` for `up`.
+    /// Starts a cluster like [`ServerProcess::start_cluster`], with further `flags` for `flashsale up`.
     pub fn start_cluster_with_flags(
         binary: &Path,
         flags: &[&str],
@@ -66,7 +66,7 @@ impl ServerProcess {
             .arg(dir.path().join("cluster"));
         command.args(flags).envs(settings.iter().copied());
         if settings.iter().any(|(name, _)| name.starts_with("FLASHSALE__LIMITS__")) {
-            // Without this flag, `up` does not limit local clients.
+            // Without this flag, `flashsale up` applies no rate or connection limits to local clients.
             command.arg("--limits");
         }
         ServerProcess::start(command, dir, None)
@@ -114,7 +114,7 @@ impl ServerProcess {
                 self.pids.push(pid.parse().unwrap());
             }
             if line == "ready" {
-                // All database processes exist once the server is ready.
+                // All database processes exist once the server is ready, so their ids can be collected now.
                 return self.pids.extend(self.database.iter().flat_map(DatabaseProcess::pids));
             }
         }
@@ -122,7 +122,7 @@ impl ServerProcess {
         panic!("{:?} did not start: {stderr}", self.command);
     }
 
-    /// Returns the nodes' peer addresses. `up` sets each peer port to the HTTP port plus 1000.
+    /// Returns the nodes' peer addresses. `flashsale up` sets each peer port to the HTTP port plus 1000.
     pub fn peer_addresses(&self) -> impl Iterator<Item = String> {
         self.addresses.iter().map(|address| SocketAddr::new(address.ip(), address.port() + 1_000).to_string())
     }
@@ -132,16 +132,16 @@ impl ServerProcess {
         self.pids.iter().map(|&pid| cpu_time::total_nanos(pid)).sum()
     }
 
-    /// Waits up to six seconds for background work, such as a snapshot, to finish. Otherwise it would slow
-    /// the server that is measured next.
+    /// Waits up to six seconds for background work, such as a snapshot, to finish. That work would otherwise
+    /// slow the server that is measured next.
     pub fn wait_until_idle(&self) {
-        // Redis rewrites its log in a child process.
+        // Redis rewrites its log in a child process, so a new child counts as background work.
         let has_forked =
             || self.database.iter().flat_map(DatabaseProcess::pids).any(|pid| !self.pids.contains(&pid));
         cpu_time::wait_until_idle(&self.pids, has_forked);
     }
 
-    /// Returns the directory that `up` keeps the cluster in.
+    /// Returns the directory in which `flashsale up` keeps the cluster's files.
     pub fn data_dir(&self) -> PathBuf {
         self.dir.path().join("cluster")
     }
@@ -167,7 +167,7 @@ impl ServerProcess {
         command
     }
 
-    /// Adds more stock to the sample product than a run can reserve.
+    /// Adds more stock than a run can reserve to the product `sample`, which `flashsale up` creates.
     pub fn add_sample_stock(&self, binary: &Path) {
         let arguments =
             ["product", "adjust", "sample", "--reason", "a bench", "--delta", &AMPLE_STOCK.to_string()];
@@ -236,18 +236,18 @@ impl Drop for ServerProcess {
 
 impl Drop for DatabaseProcess {
     fn drop(&mut self) {
-        // On SIGTERM, PostgreSQL would wait for its clients to disconnect.
+        // Send SIGINT, because on SIGTERM PostgreSQL would wait for its clients to disconnect.
         terminate(&mut self.child, Signal::INT);
     }
 }
 
 fn terminate(child: &mut Child, signal: Signal) {
-    // The process may have exited already.
+    // The process may have exited already, so errors are ignored.
     let _ = kill_process(Pid::from_child(child), signal);
     let _ = child.wait();
 }
 
-/// Returns a base port for `up`, which needs the ports at offsets 0 to 2, 1000 to 1002 and 2000 to be free.
+/// Returns a base port for `flashsale up`, which needs free ports at offsets 0-2, 1000-1002 and 2000.
 fn free_port() -> u16 {
     let bind_all = |first: u16| {
         [0, 1, 2, 1_000, 1_001, 1_002, 2_000].map(|offset| TcpListener::bind(("127.0.0.1", first + offset)))

@@ -41,7 +41,7 @@ impl Connection {
         Connection::Tls(Box::new(Box::pin(TLS_CONNECTOR.connect(address.ip().into(), stream)).await.unwrap()))
     }
 
-    /// Sends `request` and replaces `response` with the response.
+    /// Sends `request` and reads the reply into `response`, overwriting its contents.
     pub(crate) async fn exchange(&mut self, request: &[u8], response: &mut Vec<u8>) {
         match self {
             Connection::Plain(stream) => exchange(stream, request, response).await,
@@ -69,7 +69,7 @@ async fn exchange(
     read_response(stream, response).await;
 }
 
-/// Replaces `response` with the next response on `stream`, and returns the offset of its body.
+/// Reads the next HTTP response into `response`, overwriting its contents. Returns the offset of the body.
 pub async fn read_response(stream: &mut (impl AsyncRead + Unpin), response: &mut Vec<u8>) -> usize {
     response.clear();
     loop {
@@ -87,8 +87,8 @@ pub async fn read_response(stream: &mut (impl AsyncRead + Unpin), response: &mut
     }
 }
 
-/// Accepts any certificate. The server is a child process on loopback, and checking the certificate's and the
-/// handshake's signatures would cost the client more CPU time than the handshake costs the server.
+/// Accepts any certificate, which is safe because the server is a child process on loopback. Verifying
+/// signatures would cost the client more CPU time than the handshake costs the server.
 #[derive(Debug)]
 struct AcceptAnyCertificate;
 

@@ -16,12 +16,12 @@ const KEY_PLACEHOLDER: &str = "%%%%%%%%%%%%";
 /// Sequence number that makes buyers and idempotency keys unique.
 static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
 
-/// What clients send, and how they connect. By default, each request is one reservation attempt by a new
-/// buyer, over plain HTTP with keep-alive. Every attempt has a new idempotency key.
+/// What clients send, and how they connect. By default, each request is one attempt to reserve a unit for a
+/// new buyer, over plain HTTP with keep-alive. Every attempt has a new idempotency key.
 #[derive(Clone, Default)]
 pub struct Workload {
     pub credentials: Credentials,
-    /// The products that the clients' attempts cycle through. If empty, all are for the sample product.
+    /// The product ids that the clients cycle through. If empty, every attempt uses the id `sample`.
     pub products: Vec<String>,
     /// Attempts per request to the batch endpoint, or `None` for the non-batch endpoint.
     pub batch_size: Option<usize>,
@@ -96,7 +96,8 @@ impl RequestTemplate {
         request
     }
 
-    /// Turns the request into the next one. Returns `false` if the presigned tokens are used up.
+    /// Overwrites the ids and the JWT for the next request. Returns `false` if the JWTs that were signed in
+    /// advance are used up.
     pub(crate) fn advance(&mut self, workload: &Workload) -> bool {
         if let (Some(issuer), Some(offset)) = (workload.issuer_of_new_buyers(), self.token_offset) {
             let Some(token) = issuer.take_presigned() else { return false };
@@ -118,8 +119,8 @@ impl RequestTemplate {
 }
 
 impl Workload {
-    /// Returns the product of each attempt in a request of client number `client`. Each client continues the
-    /// cycle through the products where the previous client's request ends.
+    /// Returns the product of each attempt in a request of client number `client`. The products are assigned
+    /// round-robin: each client starts after the previous client's last product.
     pub(crate) fn products_for_client(&self, client: usize) -> Vec<&str> {
         if self.products.is_empty() {
             return vec!["sample"];
@@ -137,10 +138,11 @@ impl Workload {
     }
 }
 
-/// Counts the attempts in a response that have a given status.
+/// Counts the reservation attempts that got a given HTTP status, in a single or batch response.
 pub(crate) struct StatusCounter {
     status_line: String,
-    /// Finds the start of a batch result, whose first member is always `status`. `None` without batches.
+    /// Finds each result with that status in a batch response, where `status` is always a result's first JSON
+    /// field. `None` if the workload sends no batches.
     batch_result_finder: Option<memmem::Finder<'static>>,
     attempts_per_request: u64,
 }

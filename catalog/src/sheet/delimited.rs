@@ -4,7 +4,8 @@ use super::{HEADER_SEARCH_ROWS, SheetBuilder};
 use crate::row::{CellKind, Sheet};
 use crate::{Error, SizeLimits};
 
-/// Tries each separator, and uses the first separator that yields a known header row.
+/// Parses `text` with each separator in turn. Returns the first result whose header row matches a supported
+/// product file layout.
 pub(super) fn read(text: &str, limits: SizeLimits) -> Result<Sheet, Error> {
     let text = unify_line_breaks(text);
     for separator in *b",;\t|" {
@@ -24,7 +25,7 @@ pub(crate) fn unify_line_breaks(text: &str) -> String {
     text.replace("\r\r\n", "\n").replace("\r\n", "\n").replace('\r', "\n")
 }
 
-/// Reads the output of [`normalize`].
+/// Returns a CSV reader for `bytes`, which must come from [`normalize`].
 pub(crate) fn reader(bytes: &[u8], separator: u8) -> csv::Reader<&[u8]> {
     csv::ReaderBuilder::new().delimiter(separator).has_headers(false).flexible(true).from_reader(bytes)
 }
@@ -48,8 +49,8 @@ fn parse(bytes: &[u8], separator: u8, limits: SizeLimits) -> Result<Option<Sheet
     }
     let Some(mut sheet) = builder.take_sheet() else { return Ok(None) };
     let header_width = widths[&sheet.header.number];
-    // Tolerate programs that add a trailing separator to every row except the header, or omit trailing empty
-    // cells.
+    // Some programs add a trailing separator to every row except the header. Others omit trailing empty
+    // cells. Neither is an error.
     let are_all_wider = sheet.rows.iter().all(|row| widths[&row.number] > header_width);
     let narrow_row_count = sheet.rows.iter().filter(|row| widths[&row.number] < header_width).count();
     let truncated_row =
@@ -73,7 +74,7 @@ fn parse(bytes: &[u8], separator: u8, limits: SizeLimits) -> Result<Option<Sheet
 
 /// Works around three limitations of the `csv` crate:
 ///
-/// - It does not recognize a quote after padding, as in Vendure's files.
+/// - It does not recognize an opening quote after spaces, which files from the Vendure shop system have.
 /// - It skips empty lines, which shifts row numbers.
 /// - It lets an unclosed quote consume the following rows.
 ///

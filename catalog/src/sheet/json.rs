@@ -1,4 +1,4 @@
-//! Reads JSON Lines, or one JSON array of objects. Keys become columns.
+//! Reads a product table from JSON Lines or one JSON array. Each object is a row, and its keys are columns.
 
 use std::collections::HashMap;
 
@@ -51,9 +51,9 @@ pub(super) fn read(text: &str, limits: SizeLimits) -> Result<Sheet, Error> {
     Ok(Sheet { header: Row { cells, ..Row::default() }, rows: builder.rows })
 }
 
-/// Rejects a JSON document that has too many values, estimated without parsing it. A parsed document can take
-/// a hundred times its text's size in memory. Objects and arrays count extra, because they take several times
-/// as much memory as a plain value.
+/// Rejects a JSON document that has too many values. The count is estimated without parsing, because a parsed
+/// document can take a hundred times its text's size in memory. Objects and arrays count extra, because they
+/// take several times as much memory as a plain value.
 fn check_size(document: &str, limits: SizeLimits) -> Result<(), Error> {
     let weights = document.bytes().map(|byte| match byte {
         b'{' | b'[' => 8,
@@ -69,8 +69,8 @@ fn add_row(
     row: usize,
     mut object: Object,
 ) -> Result<(), Error> {
-    // A price object, as the API uses, is in minor units. Tools such as pandas write whole numbers as
-    // `1999.0`.
+    // `price` may be an object as in the HTTP API, whose `amount` is an integer in minor units. Tools such as
+    // pandas write that integer as `1999.0`, so convert it back.
     if let Some(amount) = object.get_mut("price").and_then(|price| price.get_mut("amount"))
         && let Some(Ok(whole)) = amount.to_string().strip_suffix(".0").map(str::parse::<u64>)
     {

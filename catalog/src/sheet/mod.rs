@@ -1,4 +1,4 @@
-//! Decodes each supported file format into a header and rows of cells.
+//! Decodes a product catalog file (delimited text, JSON or XLSX) into a header and rows of cells.
 
 pub(crate) mod delimited;
 mod json;
@@ -84,8 +84,8 @@ impl SheetBuilder {
         Ok(())
     }
 
-    /// Takes the collected rows, dropping those above the header and repeated headers. `None` if there is no
-    /// header.
+    /// Takes the collected rows as a sheet. It drops the rows above the header and any repetitions of the
+    /// header. Returns `None` if there is no header.
     fn take_sheet(&mut self) -> Option<Sheet> {
         let mut rows = std::mem::take(&mut self.rows);
         let is_header = |row: &Row| row.cells.len() <= COLUMNS_MAX && layout::detect_layout(row).is_some();
@@ -98,7 +98,8 @@ impl SheetBuilder {
     }
 }
 
-/// Decodes a catalog file. A byte order mark takes precedence over `label`, and `label` over detection.
+/// Decodes `bytes` as text, and also returns the name of the encoding. A byte order mark decides the encoding
+/// if there is one. Otherwise `label` names the encoding. Without either, the encoding is guessed.
 pub(crate) fn decode_text<'a>(
     bytes: &'a [u8],
     label: Option<&str>,
@@ -132,8 +133,8 @@ fn detect_encoding(bytes: &[u8]) -> &'static Encoding {
         [0, _, ..] => return UTF_16BE,
         _ => {}
     }
-    // Treat UTF-8 with a few damaged bytes as UTF-8, so that decoding fails. A legacy code page would accept
-    // it and garble all non-ASCII characters.
+    // Choose UTF-8 even if a few bytes are invalid, so that decoding reports the damage. A legacy code page
+    // would accept the file and garble all its non-ASCII characters.
     let (valid, invalid) = bytes.utf8_chunks().fold((0, 0), |(valid, invalid), chunk| {
         (valid + chunk.valid().chars().filter(|c| !c.is_ascii()).count(), invalid + chunk.invalid().len())
     });

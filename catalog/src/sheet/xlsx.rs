@@ -27,10 +27,12 @@ pub(super) fn read(bytes: &[u8], sheet_name: Option<&str>, limits: SizeLimits) -
     let mut builder = SheetBuilder::new(limits);
     let mut selected = None;
     for name in candidates.iter().map(|sheet| &sheet.name) {
-        // `worksheet_range` would allocate every cell of the used range, which one stray cell can make huge.
+        // Read cell by cell. Calamine's `worksheet_range` would allocate the whole used range, which one
+        // stray cell can make huge.
         let mut cells = workbook.worksheet_cells_reader(name).map_err(unreadable_error)?;
         while let Some(cell) = cells.next_cell_with_formula().map_err(unreadable_error)? {
-            // A shared formula is stored once, but expanded for every cell that uses it.
+            // Count formula text towards the size limit. A shared formula is stored once in the file, but is
+            // expanded for every cell that uses it.
             builder.byte_count += cell.formula.as_ref().map_or(0, String::len);
             let (kind, text) = match (cell.value, cell.formula) {
                 (DataRef::Empty, Some(formula)) => (CellKind::Error, format!("={formula}")),

@@ -1,4 +1,5 @@
-//! Tests of file formats, each shop system's columns, and the notations of prices and times.
+//! Tests how product imports parse files: the file formats, the columns of Shopify, WooCommerce and Vendure
+//! exports, and the notations of prices and times.
 
 use proptest::prelude::*;
 

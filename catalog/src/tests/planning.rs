@@ -1,4 +1,4 @@
-//! Tests of id derivation, validation, and imports over existing products.
+//! Tests the planning of a product import: deriving ids, validating rows and updating existing products.
 
 use super::*;
 use crate::StockMeaning;

@@ -1,4 +1,5 @@
-//! Tests of the randomness beacons: the constants of drand's quicknet chain, and the local stand-in.
+//! Tests the beacons that publish random signatures for lottery draws: drand's public quicknet chain, and
+//! `LocalBeacon`, which stands in for it locally.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

@@ -1,4 +1,5 @@
-//! Known-answer tests of a draw (lottery), and the serialization and parsing of its proof.
+//! Tests a lottery draw against known results, and tests how its proof (the JSON document with which anyone
+//! can verify the draw) is written and parsed.
 
 use draw::{BeaconChain, Entry, LocalBeacon, Manifest, Proof, VerifyOptions};
 use proptest::collection::vec;

@@ -1,4 +1,4 @@
-//! Tests of randomness beacons, the proofs of draws (lotteries), and their verification.
+//! Tests the proofs that let anyone verify a lottery draw, and the randomness beacons that seed a draw.
 
 mod beacon;
 mod format;
@@ -6,8 +6,8 @@ mod tampering;
 
 use draw::{BeaconChain, Proof, VerifyError, VerifyOptions, VerifyReport};
 
-/// A proof with the real signature of round 123 of drand's quicknet chain. Its other values were not computed
-/// by this crate.
+/// A proof that contains the real signature of round 123 of the drand beacon's quicknet chain. Its other
+/// values were computed independently of this crate.
 const KNOWN_PROOF_JSON: &str = include_str!("../round-123.json");
 
 fn known_proof() -> Proof {

@@ -1,4 +1,4 @@
-//! A shard fixture with a few products, and generators for batches of reservation requests ("attempts").
+//! A benchmark fixture that holds a shard with a few products and builds batches of reservation requests.
 
 use engine::command::{InitShard, PutProduct, Reserve, UpgradeStateMachine};
 use engine::{
@@ -33,7 +33,8 @@ pub(crate) struct ShardFixture {
 }
 
 impl ShardFixture {
-    /// Creates a shard whose products have the maximum stock, external payment and the given hold duration.
+    /// Creates a shard whose products have the maximum stock and are paid for outside flashsale. An unpaid
+    /// reservation expires after `hold`.
     pub(crate) fn new(hold: DurationMillis) -> ShardFixture {
         ShardFixture::with_terms(limits::STOCK_MAX, hold, PaymentMode::External)
     }
@@ -138,15 +139,15 @@ impl ShardFixture {
         self.apply_expecting_success(&batch)
     }
 
-    /// Advances time by one millisecond and applies `count` reservation requests. The batch is built just
-    /// before, so it is in the CPU cache, as a freshly decoded batch would be.
+    /// Advances time by one millisecond and applies `count` reservation requests. The batch is built right
+    /// before it is applied, so it is in the CPU cache, as a freshly decoded batch would be.
     pub(crate) fn reserve(&mut self, count: u64, buyers: BuyerMix, with_keys: bool) -> Timing {
         self.now.0 += 1;
         let batch = self.next_reserve_batch(count, buyers, with_keys);
         self.apply_expecting_success(&batch)
     }
 
-    /// Reserves one unit per new buyer until the shop has made `live` reservations in total.
+    /// Reserves one unit per new buyer until the fixture has built `live` reservation requests in total.
     pub(crate) fn fill_with_holds(&mut self, live: u64, with_keys: bool) {
         while self.next_reservation_number < live {
             self.reserve(BATCH_SIZE.min(live - self.next_reservation_number), BuyerMix::New, with_keys);

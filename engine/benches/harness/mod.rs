@@ -1,8 +1,9 @@
 //! Shared benchmark code: options, timing, a shard fixture and output.
 //!
 //! Criterion is not used, because it repeats one closure from the same state. These benchmarks measure a
-//! shard whose state changes with every batch. Each benchmark is its own program and reports the median of
-//! five rounds. All use the server's allocator, except `footprint`, which counts allocations.
+//! shard whose state changes with every batch of commands. Each benchmark is its own program and reports the
+//! median of five rounds. All use the server's allocator, except the `footprint` benchmark, which counts
+//! allocations.
 
 #![allow(dead_code, unused_imports, reason = "each benchmark uses only part of the harness")]
 

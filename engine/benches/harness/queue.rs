@@ -1,4 +1,4 @@
-//! Commands for the queue, waitlist or draw (lottery) of the shop's first product.
+//! Builds commands for the queue, waitlist or lottery draw of the benchmark fixture's first product.
 
 use engine::waiting_lists::{JoinRequest, QueueSettings, SaleMode, WaitingListCommand};
 use engine::{BuyerId, Command, DurationMillis, limits};

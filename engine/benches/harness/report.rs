@@ -1,9 +1,8 @@
-//! Command-line options, as in `cargo bench -p engine --bench reserve -- --quick --json`, and the output: one
-//! line of named figures per case.
+//! Parses a benchmark's options, as in `cargo bench -p engine --bench reserve -- --quick --json`, and prints
+//! one line of results per case.
 
 use super::timing::Timing;
 
-/// The output writer of one benchmark.
 pub(crate) struct Reporter {
     bench: &'static str,
     options: Options,
@@ -28,7 +27,7 @@ impl Reporter {
         );
     }
 
-    /// Like [`Reporter::per_item`], for the median of several rounds.
+    /// Like [`Reporter::print_per_item`], for the median of several rounds.
     pub(crate) fn print_median_per_item(&self, case: &str, rounds: &[Timing], items: u64) {
         self.print_per_item(case, Timing::median(rounds), items);
     }
@@ -69,7 +68,7 @@ pub(crate) struct Options {
 
 impl Options {
     /// Parses the command line, ignoring unknown arguments because cargo adds its own. Also disables
-    /// transparent huge pages, as the server does.
+    /// transparent huge pages, so that benchmarks use memory as the flashsale server does.
     pub(crate) fn from_args() -> Options {
         rustix::thread::disable_transparent_huge_pages(true)
             .expect("failed to disable transparent huge pages");

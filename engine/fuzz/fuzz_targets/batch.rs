@@ -1,4 +1,4 @@
-//! Fuzzes decoding and applying batches.
+//! Fuzzes the decoding of commands and command batches, and applies each decoded batch to a new shard.
 
 #![no_main]
 

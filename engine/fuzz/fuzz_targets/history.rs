@@ -1,4 +1,4 @@
-//! Fuzzes decoding the content of journal segments (stored events) and archive files (stored orders).
+//! Fuzzes the decoders for stored event blocks and archived orders.
 
 #![no_main]
 

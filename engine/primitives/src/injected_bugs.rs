@@ -1,4 +1,4 @@
-//! Deliberate bugs, injected one at a time to verify that tests detect them. Not in the shipped binary.
+//! Deliberate bugs, injected one at a time to verify that tests detect them. The shipped binary omits them.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
@@ -13,7 +13,7 @@ pub enum Bug {
     ReplyBeforeReady,
     /// A leader refuses requests without confirming its leadership with a quorum.
     NoLeadershipCheck,
-    /// A leader stamps batches with its wall clock instead of log time, the replicated clock.
+    /// A leader timestamps log entries with its own wall clock instead of the shard's replicated clock.
     WallClock,
     /// A request is refused, but a delayed network duplicate of it is then accepted.
     DelayedDuplicate,

@@ -1,4 +1,5 @@
-//! The few items that both `engine` and `raft` need, so that neither depends on the other.
+//! Items that both the `engine` and `raft` crates need. They live here so that neither crate depends on the
+//! other.
 
 pub mod codec;
 #[cfg(feature = "injected-bugs")]
@@ -13,7 +14,8 @@ use bincode::{Decode, Encode};
 pub struct ShardId(pub u16);
 
 impl ShardId {
-    /// The maximum number of shards in a cluster. Object ids have 12 bits for the shard.
+    /// The maximum number of shards in a cluster. Ids such as reservation and order ids store their shard's
+    /// number in 12 bits.
     pub const COUNT_MAX: u16 = 4_096;
 }
 

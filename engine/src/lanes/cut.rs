@@ -1,6 +1,6 @@
-//! Checks that views of a product's lanes form a consistent cut: although taken at different instants, they
-//! could have existed together. A lane is one shard's share of a product's stock. Lane 0 receives all edits
-//! of the product's sale terms, and the other lanes copy them.
+//! Checks the views of a product's lanes. A lane is one shard's share of the product's stock, and lanes
+//! transfer units to each other. The views are read at different instants. They form a consistent cut if they
+//! could have existed together.
 
 use crate::types::lane::{LaneLink, LaneView};
 
@@ -22,7 +22,8 @@ pub enum CutError {
 /// Checks the lanes of one product, in any order. A missing lane counts as not created yet.
 ///
 /// # Errors
-/// Fails if continuing from these lanes would duplicate or lose units, or keep an edit that lane 0 lacks.
+/// Fails if resuming the sale from these views would duplicate or lose units. Also fails if a lane has newer
+/// sale terms than lane 0, because all edits go to lane 0 and the other lanes only copy them.
 pub fn check_consistent_cut(lanes: &[LaneView]) -> Result<(), CutError> {
     let lane_zero = lanes.iter().find(|view| view.lane == 0);
     let is_newer = |view: &&LaneView| lane_zero.is_none_or(|first| view.terms_version > first.terms_version);

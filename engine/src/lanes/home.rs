@@ -1,4 +1,5 @@
-//! Assigns lanes to shards and buyers to lanes. A lane is one shard's share of a product's stock.
+//! A product's stock can be split across several shards, and each shard's share is called a lane. This module
+//! assigns lanes to shards and buyers to lanes.
 
 use crate::state::hashing;
 use crate::types::{BuyerId, ProductId, ShardId};
@@ -11,8 +12,8 @@ pub fn lane_shard(product: &ProductId, lane: u16, shard_count: u16) -> ShardId {
 }
 
 /// Returns the lane that serves `buyer` for `product`. The result must be the same on every node and never
-/// change, so the hash is not keyed with a shard's secret. Buyers could thus pick an id that maps to a given
-/// lane, but gain nothing, because units move to the lane that needs them.
+/// change, so the hash has no secret key. A buyer could therefore pick an id that maps to a chosen lane. That
+/// gives no advantage, because stock moves to whichever lane needs it.
 pub fn home_lane(product: &ProductId, buyer: &BuyerId, lane_count: u16) -> u16 {
     let hash = hashing::hash_text(&product_seed(product), buyer);
     u16::try_from(hash % u64::from(lane_count.max(1))).unwrap_or(0)
@@ -40,8 +41,8 @@ mod tests {
         assert_eq!(home_lanes("shoe.42", 16)[..12], LANES_IN_RELEASED_VERSIONS);
     }
 
-    /// The lanes that released versions assign to the first twelve buyers. Changing the assignment would
-    /// reset the limits of buyers with existing holds.
+    /// The lanes that released versions assign to the first twelve buyers. Each lane counts its own buyers'
+    /// units against the per-buyer limit, so a different assignment would reset those counts.
     const LANES_IN_RELEASED_VERSIONS: [u16; 12] = [2, 10, 2, 3, 3, 3, 9, 7, 4, 15, 12, 11];
 
     #[test]

@@ -8,8 +8,9 @@ use crate::types::{ProductStatus, Stock};
 
 /// Returns the whole product, given views of its lanes in any order, or `None` if lane 0 is not among them.
 ///
-/// The views need not be from one instant: the total depends only on lane 0, and transfers do not change it.
-/// A missing lane counts as having no held or sold units.
+/// The views need not be from one instant. The product's total stock is computed from lane 0 alone, and
+/// moving units between lanes does not change that total. A missing lane counts as having no held or sold
+/// units.
 pub fn merge_lane_views<'a>(lanes: impl IntoIterator<Item = &'a ProductView>) -> Option<ProductView> {
     let lanes: Vec<_> = lanes.into_iter().collect();
     let lane_zero = *lanes.iter().find(|lane| lane.lane_index() == 0)?;
@@ -25,7 +26,8 @@ pub fn merge_lane_views<'a>(lanes: impl IntoIterator<Item = &'a ProductView>) ->
     Some(product)
 }
 
-/// Adds the other lanes to a view of lane 0. If `lane_zero` already shows a whole product, returns it unchanged.
+/// Adds the held and sold units of the other lanes to a view of lane 0. If `lane_zero` already shows a whole
+/// product, returns it unchanged.
 pub(crate) fn whole_product_view(
     lane_zero: ProductView,
     others: impl Iterator<Item = LaneUsage>,
@@ -38,7 +40,8 @@ pub(crate) fn whole_product_view(
         sold = sold.saturating_add(other.sold);
         version = version.saturating_add(other.version);
     }
-    // Views from different instants count a unit twice if it was freed in one lane and taken in another.
+    // Views from different instants count a unit twice if it was freed in one lane and taken in another. The
+    // counts are therefore capped at the total.
     let sold = sold.min(total);
     let held = held.min(total - sold);
     let available = total - sold - held;

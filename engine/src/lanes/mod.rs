@@ -1,9 +1,10 @@
 //! A lane is one shard's share of a product's stock. This module assigns buyers to lanes, checks whether a
 //! product is sold out, and moves units between lanes.
 //!
-//! It does no I/O. Each shard owns its lane's state and transfer steps ([`crate::types::lane`]).
-//! [`Rebalancer`] turns a read of all lanes into transfers and an upper bound on the available stock. The
-//! caller may crash at any point, and a new rebalancer can start from scratch.
+//! It does no I/O. Each shard stores its own lane and applies its side of a transfer
+//! ([`crate::types::lane`]). [`Rebalancer`] takes the state of all lanes, and computes the transfers to make
+//! and an upper bound on the available stock. Its state need not be saved: after a crash, a new rebalancer
+//! can start from scratch.
 
 mod cut;
 mod home;

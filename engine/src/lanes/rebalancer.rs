@@ -13,19 +13,20 @@ pub struct LaneDemand {
     /// The units that the first request needs. Fewer units would serve no request, because the others wait
     /// behind the first.
     pub first_request_units: u64,
-    /// The units that the other requests can use.
+    /// The units that the requests behind the first one can use.
     pub other_request_units: u64,
 }
 
-/// The result of one round of reads. Its transfers can run concurrently.
+/// The plan made from one round of reads (one query to each lane). Its transfers can run concurrently.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RebalancePlan {
-    /// An upper bound on the available stock. It is valid for the demands that arrived before the round
-    /// started.
+    /// An upper bound on the product's available stock over all lanes. It is valid for the reservation
+    /// requests that arrived before the round of reads started.
     pub stock_bound: Option<StockBound>,
-    /// Transfers that were sent and not settled. They continue with `ReceiveUnits`.
+    /// Transfers whose units have left the source lane, but which are not yet complete. The caller resumes
+    /// each with a `ReceiveUnits` command.
     pub unfinished_transfers: Vec<LaneTransfer>,
-    /// Transfers that start with `SendUnits`.
+    /// The caller starts each of these transfers with a `SendUnits` command.
     pub new_transfers: Vec<LaneTransfer>,
 }
 
@@ -36,7 +37,7 @@ pub struct RebalancePlan {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rebalancer {
     product: ProductId,
-    /// The views from the last round that read every lane.
+    /// The state of each lane, from the last round in which every lane could be read.
     previous_views: Vec<LaneView>,
 }
 
@@ -51,8 +52,9 @@ impl Rebalancer {
         Rebalancer { product, previous_views: Vec::new() }
     }
 
-    /// Handles a round of linearizable reads, which must have started after the previous round ended. `views`
-    /// has one entry per lane, `None` if the lane could not be read. Earlier `demands` are served first.
+    /// Plans transfers from a round of linearizable reads. The round must have started after the previous
+    /// round ended. `views` has one entry per lane, which is `None` if the lane could not be read. Earlier
+    /// `demands` are served first.
     pub fn plan_from_reads(&mut self, views: &[Option<LaneView>], demands: &[LaneDemand]) -> RebalancePlan {
         let lanes: Vec<&LaneView> = views.iter().flatten().collect();
         let mut stock_bound = None;
@@ -119,8 +121,9 @@ impl Rebalancer {
     }
 }
 
-/// Assigns the available units to `demands`: first to the first request of each demand, in order, then evenly
-/// to the other requests. Returns the units for each of `lanes`, and the units that remain.
+/// Assigns the available units to `demands`. The first request of each demand is served first, in the order
+/// of `demands`. The rest is shared evenly among the demands for their other requests. Returns the units for
+/// each of `lanes`, and the units that remain.
 fn allocate_to_demands(lanes: &[&LaneView], demands: &[LaneDemand]) -> (Vec<u64>, u64) {
     let mut remaining = lanes.iter().map(|lane| lane.stock.available).fold(0, u64::saturating_add);
     let (mut granted, mut extras) = (vec![0; lanes.len()], Vec::new());

@@ -13,30 +13,30 @@ pub struct StockBound {
     /// The available units in the second round of reads. Buyers are shown this count, because it is newer
     /// than the bound.
     available: u64,
-    /// Whether some units are held, and so may become available again.
+    /// Whether some units are in unpaid reservations, and so may become available again.
     may_become_available: bool,
 }
 
 impl StockBound {
-    /// Returns the refusal of a request for `quantity` units, if the bound proves that fewer units were
-    /// available. It applies only to requests that arrived before the second round of reads started.
+    /// Returns a `SoldOut` refusal if the bound proves that fewer than `quantity` units were available. Use
+    /// it only for requests that arrived before the second round of reads started.
     pub fn sold_out_refusal(self, quantity: u64) -> Option<Refusal> {
         let StockBound { available_max, available, may_become_available } = self;
         (available_max < quantity).then_some(Refusal::SoldOut { available, may_become_available })
     }
 }
 
-/// Bounds the units that were available when the second of two rounds of reads started. Each round reads
-/// every lane, and the first round must have ended at any time before the second started. Returns `None` if a
-/// lane gained units.
+/// Returns an upper bound on the units that were available when the reads in `second` started, or `None` if a
+/// lane gained units between `first` and `second`. Each of the two has one view of every lane. All reads in
+/// `first` must have ended before any read in `second` started.
 ///
-/// If a lane's `stock_increase_count` is the same in both rounds, its available stock can only have decreased since
-/// `first`. Units that are in transit when the second round starts are counted in their source's first view,
-/// either as available or as in transit. So the sum over `first` is an upper bound, and a refusal based on it
-/// is linearizable.
+/// If a lane's `stock_increase_count` is the same in both rounds, its available stock can only have decreased
+/// since `first`. Units may be in transit between lanes when the second round starts. The sending lane's view
+/// in `first` counts those units, either as available or as in transit. So the sum over `first` is an upper
+/// bound, and a refusal based on it is linearizable.
 ///
-/// Two equal sums would not be enough: both rounds can miss a unit that is released in one lane just before a
-/// unit is reserved in another lane.
+/// Comparing the sums of the two rounds would not be enough. Both rounds can miss a unit that is released in
+/// one lane just before a unit is reserved in another lane.
 pub(super) fn bound_stock(first: &[LaneView], second: &[LaneView]) -> Option<StockBound> {
     let is_unchanged =
         |(first, second): (&LaneView, &LaneView)| first.stock_increase_count == second.stock_increase_count;
@@ -62,13 +62,13 @@ pub fn available_units(lanes: &[LaneView]) -> u64 {
 }
 
 /// Returns the total units across all lanes. For views taken at one instant, this always equals the initial
-/// stock plus adjustments.
+/// stock plus the merchant's later stock adjustments.
 pub fn total_units(lanes: &[LaneView]) -> u64 {
     let in_lanes = lanes.iter().map(|lane| lane.stock.total);
     in_lanes.fold(0, u64::saturating_add).saturating_add(units_in_transit(lanes))
 }
 
-/// Returns the units that a source has sent and the destination has not yet received.
+/// Returns the units that one lane has sent and another lane has not yet received.
 fn units_in_transit(lanes: &[LaneView]) -> u64 {
     let in_transit_from = |from: &LaneView| {
         let last_received =

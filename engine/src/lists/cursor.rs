@@ -8,8 +8,8 @@ use crate::shard::Shard;
 use crate::types::view::{OrderView, ReservationView};
 use crate::types::{OrderId, ReservationId, UnixMillis};
 
-/// A record's position in every list: newest first, with ties broken by the random bits of the id. It never
-/// changes and is the same on every replica.
+/// The position of a reservation or order in a list. Lists are sorted newest first, and the random bits of
+/// the id break ties. A record's cursor never changes and is the same on every replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct ListCursor {
     created_at: Reverse<UnixMillis>,
@@ -17,7 +17,7 @@ pub struct ListCursor {
 }
 
 impl ListCursor {
-    /// The smallest cursor.
+    /// The cursor that sorts before every record.
     pub(super) const FIRST: ListCursor = ListCursor { created_at: Reverse(UnixMillis(u64::MAX)), random: 0 };
 
     pub(crate) fn new(created_at: UnixMillis, random: u64) -> ListCursor {
@@ -38,8 +38,9 @@ impl ListCursor {
 }
 
 impl Shard {
-    /// Returns a reservation's cursor in O(1). If the reservation was purged, the id's timestamp stands in
-    /// for the creation time. That timestamp comes from the gateway's clock, so the cursor is approximate.
+    /// Returns a reservation's cursor in O(1). If the reservation has been deleted, the timestamp in its id
+    /// stands in for the creation time. The cursor is then approximate, because the id was stamped with the
+    /// clock of the node that received the request.
     pub fn reservation_cursor(&self, id: ReservationId) -> ListCursor {
         let created_at = self.reservations.find(id).map(|slot| self.reservations.at(slot).created_at);
         ListCursor::new(created_at.unwrap_or(UnixMillis(id.timestamp_ms())), id.random_bits())

@@ -1,4 +1,4 @@
-//! Sorted indexes over either reservations or orders. A slot is a record's position in the shard's storage.
+//! Sorted indexes for listing a shard's reservations or orders.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -9,7 +9,7 @@ use crate::snapshot::StateSnapshot;
 use crate::state::{StorageSlot, hashing};
 use crate::types::ProductId;
 
-/// Indexes each record by product, by buyer and, if it has one, by reference (the shop's own id).
+/// Indexes each record by product, by buyer and by its optional reference (an id that the merchant assigns).
 pub(super) struct RecordIndex {
     by_product: BTreeSet<IndexEntry>,
     by_buyer: BTreeSet<IndexEntry>,
@@ -28,7 +28,7 @@ impl RecordIndex {
         }
     }
 
-    /// Updates the index from snapshot `old`, which it must currently reflect, to `new`.
+    /// Updates the index to snapshot `new`. The index must currently reflect snapshot `old`.
     pub(super) fn update<T: ListedRecord>(&mut self, old: &StateSnapshot, new: &StateSnapshot) {
         for (slot, before, after) in T::records_in(new).diff(T::records_in(old)) {
             let entries = |make_entry: fn(&StateSnapshot, StorageSlot, &T) -> IndexEntry| {
@@ -71,7 +71,8 @@ impl RecordIndex {
         buckets.map(move |bucket| scan_bucket(entries, bucket, after))
     }
 
-    /// Returns the products that have records. In a large catalog, most products have no records.
+    /// Returns the products that have records. This is cheaper than scanning every product, because most
+    /// products in a large catalog have none.
     fn products_with_records(&self) -> Vec<StorageSlot> {
         let next_product = |product| {
             let start = IndexEntry { bucket: BucketKey::new(product, 0), cursor: ListCursor::FIRST, slot: 0 };
@@ -127,8 +128,8 @@ fn short_hash(hash: u64) -> u32 {
     (hash >> 32) as u32
 }
 
-/// The key shared by all entries with the same status and owner. The owner is a product slot, or the hash of
-/// a buyer or reference.
+/// The key shared by all entries with the same status and owner. The owner is a product's storage index, or
+/// the hash of a buyer id or reference.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct BucketKey(u32);
 
@@ -136,8 +137,8 @@ struct BucketKey(u32);
 const STATUS_BITS: u32 = 3;
 
 impl BucketKey {
-    /// Drops the highest bits of `owner`. A product's slot never uses those bits, and hash collisions are
-    /// filtered out when the records are read.
+    /// Drops the highest bits of `owner`. A product's storage index never uses those bits. For a hash, this
+    /// adds collisions, which are filtered out when the records are read.
     fn new(owner: u32, status: u8) -> BucketKey {
         BucketKey(owner << STATUS_BITS | u32::from(status))
     }
@@ -153,7 +154,7 @@ impl BucketKey {
     }
 }
 
-/// An index entry: the sort key and the slot of one record.
+/// The sort key and the storage index of one record.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct IndexEntry {
     bucket: BucketKey,

@@ -1,7 +1,8 @@
 //! Lists of reservations and orders, newest first, built from state snapshots.
 //!
-//! Applying a command updates no list index. Instead, a reader takes a snapshot and indexes it: all records
-//! the first time, then only the copy-on-write storage pages that changed (ADR 22).
+//! Applying a command updates no list index. Instead, a reader takes a snapshot and indexes it. The first
+//! pass indexes all records. Later passes index only the copy-on-write storage pages that changed. See
+//! `docs/adr/0022-lists.md`.
 
 mod cursor;
 mod index;

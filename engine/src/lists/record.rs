@@ -1,4 +1,4 @@
-//! The interface that lists need from reservations and orders, and the filter that selects among them.
+//! A common interface for listing reservations and orders, and the filter for such lists.
 
 use bincode::{Decode, Encode};
 
@@ -91,7 +91,8 @@ impl<S> Default for ListFilter<S> {
 }
 
 impl<S: Copy> ListFilter<S> {
-    /// Returns whether `record` matches every condition except the status, which the index already covers.
+    /// Returns whether `record` matches every condition except the status. The caller has already selected
+    /// records by status, through the list's index.
     pub(super) fn matches<T: ListedRecord>(&self, state: &StateSnapshot, record: &T) -> bool {
         let keys = record.index_keys();
         self.product.as_ref().is_none_or(|product| state.products.at(keys.product).id == *product)
@@ -102,7 +103,8 @@ impl<S: Copy> ListFilter<S> {
 }
 
 impl ListFilter<OrderStatus> {
-    /// Returns whether `order` matches every condition, for orders that do not come from a list index.
+    /// Returns whether `order` matches every condition, including the status. Use it for orders that were not
+    /// selected through an index.
     pub fn matches_view(&self, order: &OrderView) -> bool {
         self.product.as_ref().is_none_or(|product| order.product == *product)
             && self.group.as_deref().is_none_or(|group| order.product.group() == group)

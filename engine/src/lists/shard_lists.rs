@@ -16,7 +16,7 @@ use crate::state::reservation::Reservation;
 use crate::types::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use crate::types::{ProductId, ReservationId};
 
-/// A snapshot of one shard's reservations and orders, with list indexes.
+/// A snapshot of one shard's reservations and orders, with the indexes that list queries need.
 pub struct ShardLists {
     state: StateSnapshot,
     reservations: RecordIndex,
@@ -27,8 +27,10 @@ pub struct ShardLists {
 }
 
 impl ShardLists {
-    /// Indexes a snapshot. Cost: up to a microsecond and 50 to 100 bytes per reservation or order. The lists
-    /// keep the snapshot alive, so the shard must copy each shared page the next time it writes to it.
+    /// Indexes a snapshot. This takes up to a microsecond and 50 to 100 bytes per reservation or order.
+    ///
+    /// The snapshot shares copy-on-write memory pages with the live shard. While the lists keep the snapshot
+    /// alive, the shard must copy a shared page before writing to it.
     pub fn new(state: StateSnapshot) -> ShardLists {
         let state = state.trim_for_lists();
         let reservations = RecordIndex::new::<Reservation>(&state);
@@ -44,7 +46,7 @@ impl ShardLists {
         &self.state
     }
 
-    /// Updates the lists to a later snapshot. Cost: a few microseconds per changed record.
+    /// Updates the lists to a later snapshot. This takes a few microseconds per changed record.
     pub fn update(&mut self, state: StateSnapshot) {
         let (old, new) = (&self.state, state.trim_for_lists());
         self.reservations.update::<Reservation>(old, &new);
@@ -95,8 +97,9 @@ impl<T> ListPage<T> {
 }
 
 /// Returns up to `limit` reservations from `shards`, newest first, starting after the cursor `after`.
-/// Pagination neither repeats nor skips a record that existed at the first page, because cursors never
-/// change. The exception is a record whose status changes while the list is filtered by status.
+/// Pagination neither repeats nor skips a record that existed when the first page was read, because a
+/// record's cursor never changes. The exception is a record whose status changes while the list is filtered
+/// by status.
 ///
 /// Cost: one index scan per status, plus one step per item. Without a product or buyer filter, the scans are
 /// repeated for every product that has records. With both filters, the buyer's records of other products are
@@ -114,7 +117,7 @@ pub fn list_reservations<'a>(
     read_page::<Reservation, _>(shards, filter, after, limit, |lists| &lists.reservations, view)
 }
 
-/// Like [`reservations`], for orders.
+/// Like [`list_reservations`], for orders.
 pub fn list_orders<'a>(
     shards: impl IntoIterator<Item = &'a ShardLists>,
     filter: &ListFilter<OrderStatus>,

@@ -1,5 +1,5 @@
 //! Read-only checks that the leader runs before proposing a command. They share their code with
-//! [`Shard::apply`]. An [`ReservationAttempt`] is a request to reserve or purchase.
+//! [`Shard::apply`].
 
 use super::Shard;
 use super::commands::attempt::{self, Availability};
@@ -16,8 +16,8 @@ use crate::types::{
 
 impl Shard {
     /// Returns the result recorded for an idempotency key, or [`Refusal::KeyReused`] if the key was used for
-    /// a different request. The leader may return that refusal at once. Applying the command might find an
-    /// invalid field or an unknown object first, but either refusal is correct.
+    /// a different request. The leader may return `KeyReused` without proposing the command. Applying the
+    /// command might give another refusal first, such as an invalid field, but either answer is correct.
     pub fn lookup_idempotency_key(
         &self,
         key: &IdempotencyFingerprint,
@@ -27,9 +27,9 @@ impl Shard {
         Some(if is_same_request { Ok(self.recorded_result(record)) } else { Err(Refusal::KeyReused) })
     }
 
-    /// Checks a reservation request against the applied state. Returns the available stock and how much more
-    /// the buyer may reserve. `has_key` means that the request has an idempotency key that is not recorded
-    /// yet.
+    /// Checks a request to reserve or purchase against the applied state. Returns the available stock and how
+    /// much more the buyer may reserve. `has_key` is true if the request has an idempotency key that is not
+    /// recorded yet.
     pub fn check_attempt<'a>(
         &self,
         attempt: impl Into<ReservationAttempt<'a>>,
@@ -43,15 +43,15 @@ impl Shard {
         attempt::check_reservable(self, &attempt, product, buyer)
     }
 
-    /// Refuses a new key if the buyer has reached the limit on idempotency records.
+    /// Refuses a new idempotency key if the buyer already has the maximum number of recorded keys.
     pub(super) fn check_buyer_key_limit(
         &self,
         has_key: bool,
         buyer: Option<StorageSlot>,
     ) -> Result<(), Refusal> {
         let key_count = buyer.map_or(0, |buyer| self.buyers.idempotency_key_count(buyer));
-        // One placeholder buyer replaces all erased buyers. It is exempt from the limit, because it owns all
-        // their keys and the keys of all refunds of their orders.
+        // When a buyer's personal data is erased, one shared placeholder buyer takes over the buyer's keys
+        // and the keys of refunds of the buyer's orders. The placeholder is therefore exempt from the limit.
         let is_placeholder = |buyer| {
             self.state_machine_version > INITIAL_STATE_MACHINE_VERSION && self.buyers.id(buyer).is_erased()
         };
@@ -62,9 +62,9 @@ impl Shard {
         }
     }
 
-    /// Returns the next time at which a timer fires, or a queue, waitlist or draw (lottery) has work to do.
-    /// Purges of old records do not count: they can wait for the next batch, so an idle shard need not wake
-    /// up.
+    /// Returns the next time at which a timer fires, or a queue, waitlist or lottery draw has work to do. It
+    /// ignores the deletion of old records. That can wait for the next batch of commands, so an idle shard
+    /// need not wake up for it.
     pub fn next_deadline(&self) -> Option<UnixMillis> {
         self.next_timer().into_iter().chain(self.waiting_lists.next_step_time()).min()
     }
@@ -75,10 +75,12 @@ impl Shard {
         timeout.into_iter().chain(sale_change).min()
     }
 
-    /// Returns a timestamp for the next batch that limits how many timers the batch fires. It is `now`, or
-    /// the earliest time at which `max_timers` timers of one kind are due if that is sooner. Timers with the
-    /// same deadline always fire together, which can exceed the limit. Cost: O(max_timers), or O(1) if
-    /// nothing is due.
+    /// Returns the timestamp for the next batch of commands. Applying a batch fires all timers that are due
+    /// by its timestamp, so an earlier timestamp limits that work.
+    ///
+    /// The result is `now`, or the first time at which `max_timers` timers of one kind are due, whichever is
+    /// earlier. Timers with the same deadline always fire together, which can exceed the limit. The cost is
+    /// O(max_timers), or O(1) if nothing is due.
     pub fn capped_batch_time(&self, now: UnixMillis, max_timers: usize) -> UnixMillis {
         let is_due = |&(time, _): &(UnixMillis, usize)| time <= now;
         let timeouts = time_when_count_reaches(self.timers.deadline_counts().take_while(is_due), max_timers);
@@ -136,11 +138,10 @@ impl Shard {
         matches!(self.query(&query), Err(Refusal::NotFound))
     }
 
-    /// Returns the provider account of the payment that `command` would start, and the time left to finish
-    /// it.
+    /// If `command` would start a payment, returns the payment provider account that it would use and the
+    /// time left to finish the payment. The leader uses both to check that the account has capacity.
     ///
-    /// Returns `None` if the command would start no payment, for example because its reservation is not held.
-    /// The leader then need not check that the account has capacity.
+    /// Returns `None` if no payment would start, for example because the reservation is no longer held.
     pub fn payment_time_left<'c>(
         &self,
         command: &'c Command,
@@ -166,7 +167,8 @@ impl Shard {
     }
 }
 
-/// Returns the first time at which the running total of the counts reaches `max`.
+/// Adds up the counts of the `(time, count)` pairs in order, and returns the time at which the sum reaches
+/// `max`.
 fn time_when_count_reaches(
     instants: impl Iterator<Item = (UnixMillis, usize)>,
     max: usize,

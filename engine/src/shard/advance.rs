@@ -1,5 +1,5 @@
-//! Advances log time (the leader's timestamp on each batch): fires timers, opens and closes sales, and purges
-//! expired records. A `StorageSlot` is a record's index in this replica's storage.
+//! Advances a shard's clock to the timestamp that the leader put on a batch of commands. Advancing fires
+//! timers, opens and closes sales, and purges expired records.
 
 use smallvec::SmallVec;
 
@@ -14,7 +14,7 @@ use crate::types::{Event, UnixMillis};
 const MAX_TIME: UnixMillis = UnixMillis(253_402_300_799_999);
 
 impl Shard {
-    /// Advances log time to `now`, never backwards, and fires all due timers in time order.
+    /// Advances the shard's clock to `now`, never backwards, and fires all due timers in time order.
     pub(super) fn advance_time(&mut self, now: UnixMillis, events: Option<&mut Vec<Event>>) {
         let elapsed = now.min(MAX_TIME).since(self.now);
         self.now = self.now.after(elapsed);
@@ -28,8 +28,8 @@ impl Shard {
         ctx.begin_waiting_list_steps(elapsed);
     }
 
-    /// Stops polling the succeeded refunds whose recheck period has ended. During that period, a succeeded
-    /// refund can still fail at the buyer's bank.
+    /// A succeeded refund can still fail at the buyer's bank, so the payment provider is polled about it for
+    /// a limited period. This method stops the polling for the refunds whose period has ended.
     fn expire_refund_rechecks(&mut self) {
         while let Some(reservation) = self.pending_tasks.pop_expired(self.now) {
             if let Some(saga) = self.sagas.find(reservation) {
@@ -66,7 +66,8 @@ impl Shard {
         self.timers.retained_slots().take(PREFETCH_WINDOW).take_while(is_due).collect()
     }
 
-    /// Removes a reservation, or retains it for another day if its payment still needs a provider call.
+    /// Removes a reservation, or retains it for another day if a call to the payment provider is still
+    /// needed.
     fn purge_reservation(&mut self, slot: StorageSlot) {
         let saga = self.sagas.find(self.reservations.at(slot).id);
         if saga.is_none_or(|saga| !saga.is_open(self.now)) {
@@ -79,7 +80,8 @@ impl Shard {
 }
 
 impl ApplyContext<'_> {
-    /// Times out the reservations due at `due_at`, in id order because slots differ between replicas.
+    /// Times out the reservations that are due at `due_at`. They are sorted by id so that all replicas use
+    /// the same order; their storage slots differ between replicas.
     fn fire_timers(&mut self, due_at: UnixMillis) {
         let id = |slot: StorageSlot| self.shard.reservations.at(slot).id;
         let mut due = self.shard.timers.slots_due_at(due_at).map(|slot| (id(slot), slot)).collect::<Vec<_>>();
@@ -91,8 +93,8 @@ impl ApplyContext<'_> {
         self.shard.timers.clear(due_at);
     }
 
-    /// Expires a reservation, or lets the payment saga handle the timeout if a provider payment is in
-    /// progress.
+    /// Expires a reservation. If a card payment for it is in progress, the payment saga handles the timeout
+    /// instead.
     fn fire_timer(&mut self, due_at: UnixMillis, slot: StorageSlot) {
         let deadline = self.shard.reservation_deadline(slot);
         let hold_check =

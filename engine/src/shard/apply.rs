@@ -12,15 +12,15 @@ impl Shard {
     /// This is deterministic and accepts any batch. It appends one outcome per proposal to `outcomes`, and
     /// the resulting events to `events`. Cost: O(proposals + due timers), about a microsecond each.
     ///
-    /// The caller must not pass a batch that activates an unsupported [rules
-    /// version](crate::MAX_STATE_MACHINE_VERSION) (state machine version). This replica would refuse a command that
-    /// the other replicas execute, and diverge.
+    /// The caller must not pass a batch that activates a state machine version above
+    /// [`MAX_STATE_MACHINE_VERSION`](crate::MAX_STATE_MACHINE_VERSION). This replica would refuse a command
+    /// that the other replicas execute, and diverge.
     pub fn apply(&mut self, batch: &Batch, outcomes: &mut Vec<Outcome>, events: &mut Vec<Event>) {
         self.apply_batch(batch, outcomes, Some(events));
     }
 
-    /// Like [`Shard::apply`], without returning events. If the shard has event consumers, the events are
-    /// still kept for the journal (the files that store events).
+    /// Like [`Shard::apply`], without returning events. If any consumer subscribes to the shard's events,
+    /// they are still kept so that the node can write them to disk.
     pub fn apply_without_events(&mut self, batch: &Batch, outcomes: &mut Vec<Outcome>) {
         self.apply_batch(batch, outcomes, None);
     }

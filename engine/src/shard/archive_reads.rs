@@ -1,5 +1,5 @@
-//! Reads that the node needs to maintain and query the archive (the files that hold the orders of finished
-//! sales), and to hide the personal data of erased buyers.
+//! Read-only accessors that the server uses to maintain and query the archive (the files that hold the orders
+//! of finished sales). Also used to hide the personal data of buyers who asked for its erasure.
 
 use super::Shard;
 use crate::state::archive::ArchiveManifest;
@@ -28,17 +28,19 @@ impl Shard {
         self.orders.find_by_payment(reservation, intent).is_some()
     }
 
-    /// Returns whether any product was archived at or before `archived_by`, has no held units, and still has
-    /// orders in memory. Cost: O(products).
+    /// Returns whether a finished sale still has orders in memory. A sale is finished if its product was
+    /// archived at or before `archived_by`, has no held units and is not frozen by an invariant violation.
+    /// Cost: O(products).
     pub fn has_finished_sales(&self, archived_by: UnixMillis) -> bool {
         let mut products = self.orders.products().map(|slot| self.products.at(slot));
         products.any(|product| product.is_sale_finished(archived_by))
     }
 
-    /// Returns the next time at which a record can be purged, or the polling of a succeeded refund ends. The
-    /// records are reservations, idempotency records, and entries of queues, waitlists and lotteries. This
-    /// cleanup runs only when a batch is applied, so an idle shard needs a batch before its orders can be
-    /// archived.
+    /// Returns the next time at which cleanup is due. Cleanup purges reservations, idempotency records, and
+    /// entries of queues, waitlists and lotteries. It also ends the polling of succeeded refunds.
+    ///
+    /// Orders cannot be archived before this cleanup, which runs only when a batch of commands is applied. An
+    /// idle shard therefore needs a batch at the returned time.
     pub fn next_purge_time(&self) -> Option<UnixMillis> {
         let reservation =
             self.timers.retained_slots().next().map(|slot| self.reservations.at(slot).retained_until());

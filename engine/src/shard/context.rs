@@ -1,4 +1,4 @@
-//! The context in which a command or timer is applied. A `StorageSlot` is a record's index in the shard's storage.
+//! The context in which a shard applies a command or timer.
 
 use super::Shard;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind};
@@ -15,7 +15,8 @@ pub(crate) struct ApplyContext<'a> {
     pub(crate) idempotency_key: Option<IdempotencyFingerprint>,
     /// Whether the key was already used for a different request.
     pub(crate) is_key_reused: bool,
-    /// The keyed hash of a reservation request's buyer, if prefetching already computed it.
+    /// For a reservation request, the keyed hash of the buyer's id, if CPU cache prefetching already computed
+    /// it.
     pub(crate) buyer_hash: Option<u64>,
     /// The number of reservation events emitted so far.
     pub(crate) reservation_event_count: u32,
@@ -24,15 +25,15 @@ pub(crate) struct ApplyContext<'a> {
 /// The object that a command's idempotency record refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum IdempotencyTarget {
-    /// A reservation. The record counts against its buyer's key limit.
+    /// A reservation. The record counts against the buyer's limit on idempotency keys.
     Reservation(StorageSlot),
     /// A refund. The record counts against the key limit of the order's buyer.
     Refund(StorageSlot),
-    /// An operator or internal command. The whole result is stored.
+    /// An operator's command or an internal command. The record stores the whole result.
     Admin,
 }
 
-/// A command handler's result and its target, or a refusal.
+/// A command handler's result together with the object that the result refers to, or a refusal.
 pub(crate) type HandlerResult = Result<(CommandSuccess, IdempotencyTarget), Refusal>;
 
 /// The result of a successful command that has no response.
@@ -54,8 +55,8 @@ impl<'a> ApplyContext<'a> {
         self.shard.now
     }
 
-    /// Returns whether all replicas support the state and behaviour that state machine version 2 (the second version
-    /// of the state machine) adds.
+    /// Returns whether the shard runs state machine version 2 or later. If so, all replicas support that
+    /// version.
     pub(crate) fn is_state_machine_v2(&self) -> bool {
         self.shard.state_machine_version >= 2
     }
@@ -63,7 +64,8 @@ impl<'a> ApplyContext<'a> {
     /// Emits an event. The payload is built only if the caller or an event consumer needs it.
     pub(crate) fn emit(&mut self, payload: impl FnOnce(&Shard) -> EventPayload) {
         self.shard.event_sequence += 1;
-        // Under state machine version 1, the encoded events are also part of the replicated state.
+        // State machine version 2 skips the events that the on-disk event journal does not need. Version 1
+        // must store them all, because it also keeps the encoded events in the replicated outbox.
         let should_store = self.shard.outbox.has_consumers()
             && (self.shard.event_sequence > self.shard.journaled_through || !self.is_state_machine_v2());
         if self.events.is_none() && !should_store {
@@ -86,12 +88,12 @@ impl<'a> ApplyContext<'a> {
     }
 
     /// Refuses a new idempotency key if the buyer has too many recorded keys. Commands that a buyer can
-    /// repeat indefinitely check this. `Cancel`, `Confirm` and `Release` do not.
+    /// repeat indefinitely call this check. Commands that cancel, confirm or abandon do not.
     pub(crate) fn check_buyer_key_limit(&self, buyer: Option<StorageSlot>) -> Result<(), Refusal> {
         self.shard.check_buyer_key_limit(self.idempotency_key.is_some(), buyer)
     }
 
-    /// Refuses a new key if the operators have reached their shared key limit.
+    /// Refuses a new idempotency key if the shard has reached its limit on keys for operator commands.
     pub(crate) fn check_operator_idempotency_key_limit(&self) -> Result<(), Refusal> {
         let is_full = self.shard.idempotency.operator_key_count() >= OPERATOR_IDEMPOTENCY_KEYS_PER_SHARD;
         if self.idempotency_key.is_some() && is_full { Err(Refusal::TooManyKeys) } else { Ok(()) }
@@ -125,8 +127,8 @@ impl<'a> ApplyContext<'a> {
         })
     }
 
-    /// Emits a product event. If the stock is split into lanes (one per shard), only lane 0 emits it, so that
-    /// consumers see one product.
+    /// Emits a product event. If the product's stock is split over several shards (lanes), only lane 0 emits
+    /// the event, so that consumers see one product.
     pub(crate) fn emit_product_event(&mut self, product: StorageSlot) {
         if self.shard.products.at(product).lane_index() == 0 {
             self.emit(|shard| {
@@ -149,8 +151,8 @@ impl<'a> ApplyContext<'a> {
     }
 
     /// Stores the result under the command's idempotency key, unless the buyer has too many keys. At that
-    /// limit, only `Cancel`, `Confirm` and `Release` can succeed. They are safe without a record, because a
-    /// retry finds the reservation already changed.
+    /// limit, only `Cancel`, `Confirm`, `AbandonCheckout` and `AbandonPayment` can succeed. These commands
+    /// are safe without a record, because a retry finds the reservation already changed.
     pub(crate) fn record_result(&mut self, done: &CommandSuccess, target: IdempotencyTarget) {
         let Some(key) = self.idempotency_key else { return };
         let (owner, subject) = match target {

@@ -9,8 +9,8 @@ use crate::types::view::ReservationStatus;
 use crate::types::{CommandSuccess, ConflictState, Refusal};
 
 impl ApplyContext<'_> {
-    /// Refuses a reservation whose status is not in `allowed`, or whose product is frozen (taken off sale
-    /// after an invariant violation).
+    /// Refuses a command if the reservation's status is not in `allowed`, or if its product is frozen (taken
+    /// off sale after an invariant violation).
     pub(crate) fn check_status(
         &self,
         slot: StorageSlot,
@@ -24,7 +24,7 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Checks that a hold has no order and that its timer is armed.
+    /// Checks that a hold has no order and that its expiry timer is armed.
     pub(crate) fn check_hold_invariants(&self, slot: StorageSlot) -> Result<(), InvariantViolation> {
         let deadline = self.shard.reservation_deadline(slot).ok_or(InvariantViolation)?;
         if self.shard.reservations.at(slot).order != NO_SLOT {
@@ -41,7 +41,8 @@ impl ApplyContext<'_> {
         self.move_held_units(slot, StockCounter::Sold)
     }
 
-    /// Puts all units that the buyer still has back on sale. The caller must mark the order as restocked.
+    /// Puts an order's units back on sale, except those already returned. The caller must mark the order as
+    /// restocked.
     pub(crate) fn restock_remaining_units(&mut self, order: StorageSlot) -> Result<(), InvariantViolation> {
         #[cfg(feature = "injected-bugs")]
         if crate::injected_bugs::is_active(crate::injected_bugs::Bug::RestockReturned) {
@@ -64,9 +65,10 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    /// Returns the result of a command after which the reservation is still `Held` or `Paying`. That is
-    /// `done`, or the complete response if the hold was edited. A retry would rebuild the response for `done`
-    /// from the values before the first edit.
+    /// Returns the result to store for a command that leaves the reservation `Held` or `Paying`.
+    ///
+    /// Normally the result is `done`, from which a retry rebuilds the response. That rebuild uses the hold's
+    /// values before any edit, so an edited hold gets its complete current view as the result instead.
     pub(crate) fn live_hold_result(
         &self,
         slot: StorageSlot,
@@ -86,8 +88,9 @@ impl ApplyContext<'_> {
         )
     }
 
-    /// Expires a hold unconditionally. `hold_check` is the result of [`Self::check_hold_invariants`]. If it failed or
-    /// the stock is inconsistent, freezes the product and leaves its stock unchanged for investigation.
+    /// Expires a hold unconditionally. `hold_check` is the result of [`Self::check_hold_invariants`]. If that
+    /// check failed or the stock is inconsistent, freezes the product and leaves its stock unchanged for
+    /// investigation.
     pub(crate) fn expire_hold(&mut self, slot: StorageSlot, hold_check: Result<(), InvariantViolation>) {
         if hold_check.and_then(|()| self.free_held_units(slot)).is_err() {
             self.freeze_product(self.shard.reservations.at(slot).product);
@@ -108,8 +111,8 @@ impl ApplyContext<'_> {
         self.emit_reservation_event(slot);
     }
 
-    /// Gives a hold its final status, after the caller has moved its units. Only paid units keep counting
-    /// against the buyer's limits.
+    /// Gives a hold its final status. The caller must already have freed or sold its units. Only paid units
+    /// keep counting against the buyer's purchase limits.
     pub(crate) fn end_hold(&mut self, slot: StorageSlot, status: ReservationStatus) {
         let shard = &mut *self.shard;
         let reservation = shard.reservations.at(slot);

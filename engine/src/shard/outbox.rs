@@ -1,10 +1,11 @@
-//! Event consumers, and the events on their way to the node's journal (its event files on disk). A consumer's
-//! cursor is the sequence number of the last event that it acknowledged.
+//! Tracks the consumers of a shard's events, and hands new events to the node, which stores them in its
+//! journal (event files on disk).
 
 use super::Shard;
 use crate::types::{ConsumerName, EventBlock, INITIAL_STATE_MACHINE_VERSION};
 
 impl Shard {
+    /// Returns the consumer's cursor: the sequence number of the last event that it acknowledged.
     pub fn consumer_cursor(&self, consumer: &ConsumerName) -> Option<u64> {
         self.outbox.consumers().get(consumer).copied()
     }
@@ -14,14 +15,14 @@ impl Shard {
         self.outbox.consumers().iter().map(|(consumer, &sequence)| (consumer, sequence))
     }
 
-    /// Returns how often an operator has moved the consumer's cursor. An acknowledgement must include this
-    /// count.
+    /// Returns how many times an operator has moved the consumer's cursor. An acknowledgement with a
+    /// different count is ignored, so that a late one cannot undo the operator's change.
     pub fn replay_count(&self, consumer: &ConsumerName) -> u32 {
         self.outbox.journal().replay_counts.get(consumer).copied().unwrap_or(0)
     }
 
-    /// Returns the cursor after which every event was handed to the journal. If the shard has no consumer,
-    /// this is the sequence number of the newest event.
+    /// Returns the sequence number at which the journal starts: every later event was handed to the journal.
+    /// If the shard has no consumer, returns the sequence number of the newest event.
     pub fn journal_start_cursor(&self) -> u64 {
         if self.state_machine_version > INITIAL_STATE_MACHINE_VERSION && self.outbox.has_consumers() {
             return self.outbox.journal().start_sequence;
@@ -29,11 +30,11 @@ impl Shard {
         self.outbox.oldest_sequence().map_or(self.event_sequence, |first| first.saturating_sub(1))
     }
 
-    /// Returns the events emitted since the last call while the shard had a consumer. They are not replicated
-    /// state, so the caller must store them before it replaces their log entries with a snapshot.
+    /// Returns the events emitted since the last call, except those emitted while the shard had no consumer.
+    /// Snapshots omit these events, so the caller must store them before it compacts the Raft log.
     ///
-    /// After loading a snapshot of state machine version 1 (the first version of the state machine), the first call
-    /// returns the events in that snapshot.
+    /// Snapshots of state machine version 1 do contain events. After loading one, the first call returns
+    /// them.
     pub fn take_event_blocks(&mut self) -> Vec<EventBlock> {
         std::mem::take(&mut self.event_blocks)
     }

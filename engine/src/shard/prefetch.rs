@@ -16,12 +16,13 @@ use crate::types::{CommandSuccess, IdempotencyFingerprint, OrderId, Outcome, Res
 const PREFETCH_BUYERS_MIN: usize = 16_384;
 
 type Slots = SmallVec<[StorageSlot; PREFETCH_WINDOW]>;
-/// The hash of each prefetched command's buyer, or `None` if the command is not a reservation request.
+/// The hash of the buyer id in each prefetched command, or `None` if the command is not a reservation
+/// request.
 pub(super) type BuyerHashes = [Option<u64>; PREFETCH_WINDOW];
 
 impl Shard {
-    /// Prefetches for up to [`PREFETCH_WINDOW`] commands that are about to be checked: first the index
-    /// buckets, then the records, then the data that the records refer to.
+    /// Prefetches the data for up to [`PREFETCH_WINDOW`] commands that are about to be validated: first the
+    /// hash index buckets, then the records, then the data that the records refer to.
     pub fn prefetch<'a>(
         &self,
         commands: impl Iterator<Item = (&'a Command, Option<&'a IdempotencyFingerprint>)> + Clone,
@@ -29,7 +30,8 @@ impl Shard {
         self.prefetch_commands(commands);
     }
 
-    /// Like [`Shard::prefetch`], and returns the buyer hashes so that apply can reuse them.
+    /// Like [`Shard::prefetch`], but returns the buyer id hashes, so that applying the commands can reuse
+    /// them.
     pub(super) fn prefetch_commands<'a>(
         &self,
         commands: impl Iterator<Item = (&'a Command, Option<&'a IdempotencyFingerprint>)> + Clone,
@@ -64,8 +66,8 @@ impl Shard {
         buyer_hashes
     }
 
-    /// Prefetches the records needed to respond to up to [`PREFETCH_WINDOW`] outcomes. After a large batch,
-    /// they are no longer in the CPU caches.
+    /// Prefetches the reservations needed to build the responses for up to [`PREFETCH_WINDOW`] outcomes.
+    /// Applying a large batch of commands pushes those reservations out of the CPU caches.
     pub fn prefetch_responses(&self, outcomes: &[Outcome]) {
         let ids = || {
             outcomes.iter().filter_map(|outcome| match outcome {
@@ -83,7 +85,8 @@ impl Shard {
         slots.for_each(|slot| self.prefetch_timer_and_buyer(slot));
     }
 
-    /// Prefetches for reservations that are about to be purged, possibly along with their buyers.
+    /// Prefetches the data for reservations that are about to be purged. It includes their buyers' records,
+    /// which may be purged too.
     pub(super) fn prefetch_removals(&self, slots: &[StorageSlot]) {
         let reservations = slots.iter().map(|&slot| self.reservations.at(slot));
         let buyers = reservations.clone().map(|reservation| reservation.buyer);

@@ -1,7 +1,5 @@
-//! Adds, updates and removes records while keeping the state hash, the statistics and the index of pending
-//! provider calls (tasks) in sync. A `StorageSlot` is a record's index in the shard's storage.
-//!
-//! A saga is the record of a reservation's payment attempts.
+//! Adds, updates and removes a shard's records, such as reservations, orders and refunds. Each change also
+//! updates the state hash (`digest`), the sales statistics and the index of pending payment provider calls.
 
 use super::Shard;
 use crate::state::archive::ArchivedUnits;
@@ -39,7 +37,7 @@ impl Shard {
         self.stats.record_reservation_transition(after.product, Some(old_status), Some(after.status));
     }
 
-    /// Adds a payment attempt to a held reservation and returns its number.
+    /// Adds a payment attempt to the saga of a held reservation, and returns the attempt's number.
     pub(crate) fn add_payment_attempt(&mut self, slot: StorageSlot, payment: PaymentAttempt) -> u8 {
         let reservation = self.reservations.at(slot).id;
         if self.sagas.find(reservation).is_some() {
@@ -76,7 +74,8 @@ impl Shard {
         }
     }
 
-    /// Records whether a saga has a pending task, and when the polling of its succeeded refunds ends.
+    /// Records in `pending_tasks` whether the saga still needs provider calls. A succeeded refund can still
+    /// fail at the bank, so it is polled for a limited time. Also records when that polling ends.
     fn index_saga_tasks(&mut self, reservation: ReservationId) {
         let Some(saga) = self.sagas.find(reservation) else { return };
         self.pending_tasks.update_saga(reservation, saga.is_open(self.now));
@@ -136,7 +135,7 @@ impl Shard {
         }
     }
 
-    /// Removes a settled order and its refunds. The statistics keep counting it.
+    /// Removes an order that was archived, and its refunds. The sales statistics keep counting the order.
     pub(crate) fn remove_order_and_refunds(&mut self, slot: StorageSlot) {
         let Some(order) = self.orders.remove(slot) else { return };
         for refund in self.refunds.iter_for_order(slot, None).collect::<Vec<_>>() {
@@ -146,8 +145,8 @@ impl Shard {
         self.buyers.remove_ref(order.buyer);
     }
 
-    /// Sets the units that a buyer has in archived orders of `product`, and counts them against the buyer's
-    /// limits.
+    /// Sets how many units of `product` the buyer has in orders that were moved to archive files. Those units
+    /// still count against the per-buyer purchase limits.
     pub(crate) fn set_archived_units(&mut self, buyer: StorageSlot, product: StorageSlot, units: u32) {
         let old = ArchivedUnits { buyer, product, units: self.archived_units.get(buyer, product) };
         if old.units == units {
@@ -184,7 +183,7 @@ impl Shard {
         self.provider_cursors.insert(account, cursor);
     }
 
-    /// Replaces the register, an opaque compare-and-set value that the shard stores for the node.
+    /// Replaces the opaque compare-and-set value that the shard stores on behalf of the `node` crate.
     pub(crate) fn set_cas_value(&mut self, cas_value: CasRegister) {
         self.digest.replace(cas_value_digest(&self.cas_value), cas_value_digest(&cas_value));
         self.cas_value = cas_value;
@@ -217,7 +216,8 @@ impl Shard {
         self.idempotency.add(record);
     }
 
-    /// Releases the references of an expired idempotency record that was just removed from the store.
+    /// Cleans up after an expired idempotency record that was just removed from `self.idempotency`. Updates
+    /// the state hash, and releases the stored result and the buyer that the record refers to.
     pub(crate) fn release_idempotency_record(&mut self, record: &IdempotencyRecord) {
         self.digest.subtract(self.idempotency_digest(record));
         if record.kind == ResultKind::Stored {

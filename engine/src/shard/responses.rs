@@ -1,4 +1,4 @@
-//! Responses to commands and queries. A `StorageSlot` is a record's index in the shard's storage.
+//! Builds a shard's responses to commands and queries.
 
 use std::borrow::Cow;
 
@@ -12,7 +12,8 @@ use crate::types::{
 };
 
 impl Shard {
-    /// Builds a command's response as of its execution, even if the object has changed since.
+    /// Builds the response to a command. The response shows the reservation or other record as the command
+    /// left it, even if the record has changed since.
     pub fn response(&self, done: &CommandSuccess) -> ShardResponse {
         let reservation = |id: &ReservationId, status| self.reservation_response(*id, status, |_, _| None);
         match done {
@@ -57,8 +58,9 @@ impl Shard {
     ) -> ShardResponse {
         let Some(slot) = self.reservations.find(id) else { return ShardResponse::Empty };
         let reservation = self.reservations.at(slot);
-        // If `status` is `Held` or `Paying`, the command ran before any edit: after an edit, it would have
-        // stored its whole response instead. Any other status is final, so the command ran after all edits.
+        // A command that leaves an edited reservation `Held` or `Paying` stores its whole response and does
+        // not get here. So with those statuses, show the reservation as it was before any edit. Any other
+        // status is final, so the command ran after all edits.
         let reservation =
             if status.is_live() { reservation.before_edits() } else { Cow::Borrowed(reservation) };
         let payment = payment_view(self.sagas.find(id), reservation.release_by());

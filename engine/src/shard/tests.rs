@@ -1,4 +1,5 @@
-//! Tests that corrupt the internal state, and check that the product freezes (is taken off sale).
+//! Tests that corrupt a shard's internal state, and check that the affected product freezes (is taken off
+//! sale).
 
 mod payment_audit;
 
@@ -299,7 +300,7 @@ fn is_cancelling(tasks: &[PaymentTask]) -> bool {
 }
 
 /// Corrupts the stock and applies `command` at `now`. Asserts that the product freezes, the stock is
-/// unchanged, and the tasks of reservation `number` satisfy `is_expected`.
+/// unchanged, and the payment tasks of the given reservation satisfy `is_expected`.
 fn assert_freezes_and_continues(
     now: UnixMillis,
     command: Option<Command>,

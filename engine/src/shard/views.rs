@@ -1,5 +1,5 @@
-//! Public views of the shard's records, lanes and pending transfers. A lane is one shard's share of a
-//! product's stock, and a transfer moves units between lanes. A `StorageSlot` is a record's index in storage.
+//! Builds read-only views of the shard's reservations, orders, refunds and stock lanes. A lane is one shard's
+//! share of a product's stock.
 
 use super::Shard;
 use crate::state::StorageSlot;
@@ -52,7 +52,7 @@ impl Shard {
         Some(product.lane.as_ref()?.view(product.stock))
     }
 
-    /// Like [`Shard::lane`], but returns the lane's copy of the product's terms.
+    /// Like [`Shard::lane_view`], but returns the lane's copy of the product's sale terms.
     pub fn lane_terms(&self, product: &ProductId) -> Option<LaneTerms> {
         let product = self.products.at(self.products.find(self.secret.as_ref()?, product)?);
         Some(LaneTerms {
@@ -86,8 +86,8 @@ impl Shard {
         self.products.iter_by_id().filter_map(view)
     }
 
-    /// Returns the unsettled transfers from this shard's lanes, so that a new leader can complete them.
-    /// Receiving a transfer twice has no effect. Cost: O(products).
+    /// Returns the unfinished transfers of units from this shard's lanes to other lanes, so that a new leader
+    /// can send them again. That is safe, because a lane ignores a duplicate transfer. Cost: O(products).
     pub fn unsettled_transfers(&self) -> Vec<LaneTransfer> {
         self.products.iter_by_id().flat_map(unsettled_transfers_of).collect()
     }

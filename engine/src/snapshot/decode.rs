@@ -1,6 +1,5 @@
-//! Decodes the most numerous row types: a snapshot can have millions of each. The fields are read in the
-//! order of their declaration, as a derived implementation would, but with the faster functions of
-//! [`decode`].
+//! Hand-written decoders for the row types of which a snapshot can have millions. They read the fields in
+//! declaration order, as `#[derive(Decode)]` would, but use the faster functions of the [`decode`] module.
 
 use bincode::de::{Decode, Decoder};
 use bincode::error::DecodeError;

@@ -1,7 +1,7 @@
-//! Encodes a snapshot in chunks.
+//! Encodes a snapshot of a shard's state in chunks.
 //!
-//! Each chunk holds one [`SnapshotSection`]. Rows refer to each other by rank: their index among the rows of their
-//! kind.
+//! Each chunk holds one [`SnapshotSection`], which is typically a list of rows (encoded records). A row
+//! refers to another row by rank: that row's index among the rows of its kind.
 
 use std::iter;
 use std::sync::Arc;
@@ -21,8 +21,9 @@ use crate::types::archive::ArchiveFile;
 const CHUNK_CAPACITY_BYTES: usize = 96 << 10;
 
 impl StateSnapshot {
-    /// Encodes the snapshot in chunks of about 64 KiB, which must be loaded in the same order. Sparse pages
-    /// give smaller chunks. Each chunk is encoded lazily, in a few hundred microseconds.
+    /// Encodes the snapshot in chunks of about 64 KiB, which must be loaded in the same order. A chunk is
+    /// smaller if its records come from partly empty storage pages. Each chunk is encoded lazily, in a few
+    /// hundred microseconds.
     pub fn chunks(self) -> impl Iterator<Item = Vec<u8>> + Send {
         let ranks = Arc::new(RankMaps {
             products: self.products.ranks(),
@@ -223,7 +224,7 @@ fn split_rows<Row>(rows: Vec<Row>, len: usize) -> impl Iterator<Item = Vec<Row>>
         .take_while(|group| !group.is_empty())
 }
 
-/// Returns `true`, unless a test has injected the bug that omits these records.
+/// Returns `true`, unless a test has injected the bug that omits idempotency records from snapshots.
 fn includes_idempotency_records() -> bool {
     #[cfg(feature = "injected-bugs")]
     if crate::injected_bugs::is_active(crate::injected_bugs::Bug::KeysNotInSnapshot) {

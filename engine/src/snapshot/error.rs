@@ -7,7 +7,7 @@ use crate::types::ShardId;
 pub enum Error {
     #[error("failed to decode a snapshot chunk: {0}")]
     Codec(#[from] codec::Error),
-    /// The header or the end is missing, or a section is out of order.
+    /// The snapshot's header or end marker is missing, or a section is out of order.
     #[error("snapshot chunks are missing or out of order")]
     OutOfOrder,
     #[error("the snapshot belongs to shard {found}, expected shard {expected}")]

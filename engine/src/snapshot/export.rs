@@ -1,5 +1,5 @@
-//! Reads all records of a snapshot, to backfill a sink (an external database or Kafka cluster) or to write
-//! archive files.
+//! Reads all records of a snapshot, either to backfill an external database or Kafka cluster, or to move old
+//! orders from memory to archive files.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,7 +38,7 @@ impl StateSnapshot {
         self.reservations.iter().map(move |hold| self.reservation_view(hold, sagas.get(&hold.id).copied()))
     }
 
-    /// Iterates over the orders in memory. The others are in the files of [`StateSnapshot::archive`].
+    /// Iterates over the orders in memory. [`StateSnapshot::archive_manifest`] lists the files of the others.
     pub fn order_views(&self) -> impl Iterator<Item = OrderView> {
         self.orders.iter().map(|order| self.order_view(order))
     }
@@ -51,8 +51,9 @@ impl StateSnapshot {
         })
     }
 
-    /// Returns the orders to archive, grouped by file: the settled orders of every product that was archived
-    /// at or before `archived_by`. The call sorts those orders, and the iterator builds one file at a time.
+    /// Returns the orders to move to disk, grouped by archive file. An order qualifies if its product was
+    /// archived at or before `archived_by` and nothing is pending for it, such as a capture, refund or
+    /// dispute. The orders are selected and sorted at once, but the iterator builds one file at a time.
     pub fn into_archive_files(
         self,
         archived_by: UnixMillis,

@@ -1,9 +1,10 @@
-//! The snapshot format: a header, the records grouped by kind, and an end section with counts and the state
-//! hash.
+//! The format of a shard's snapshot: a header, the records grouped by kind, and a footer with record counts
+//! and the state hash. Data that can be derived from the records is not written.
 //!
-//! Rows refer to each other by rank: a row's zero-based index among the rows of its kind. The `u32` fields
-//! `product`, `buyer`, `order`, `refund`, `subject` and `owner` are ranks. Derived data is not written. Each
-//! section is one chunk, encoded by [`crate::codec`], which describes how a layout may change.
+//! A row refers to another row by that row's zero-based index among the rows of its kind. The `u32` fields
+//! `product`, `buyer`, `order`, `refund`, `subject` and `owner` are such indexes.
+//!
+//! Each section is encoded separately by [`crate::codec`]. See that module before changing a layout.
 
 use bincode::{Decode, Encode};
 
@@ -27,8 +28,8 @@ use crate::types::{
     Sku, Stock, UnixMillis,
 };
 
-/// One chunk. [`SnapshotSection::write_order`] defines the write order, which puts referenced records first. Add new
-/// kinds at the end of the enum and omit them when empty, so that existing snapshots encode as before.
+/// One section of a snapshot. [`SnapshotSection::write_order`] puts each record before the records that refer
+/// to it. Add new variants at the end and omit empty sections, so that existing snapshots encode as before.
 #[derive(Encode, Decode)]
 pub(super) enum SnapshotSection {
     Header(Header),
@@ -44,23 +45,28 @@ pub(super) enum SnapshotSection {
     ProviderPayments(Vec<ProviderPaymentRow>),
     ProviderRefunds(Vec<ProviderRefundRow>),
     Lanes(Vec<LaneRow>),
+    /// Each event consumer (such as a webhook), with the sequence number of the last event that it
+    /// acknowledged.
     Consumers(Vec<(ConsumerName, u64)>),
-    /// Unacknowledged events. Only state machine version 1 keeps them in the state.
+    /// Events that a consumer has not acknowledged yet. Only state machine version 1 stores them here.
     Outbox(Vec<OutboxPage>),
+    /// For each payment provider account, the time up to which its events have been handled.
     ProviderCursors(Vec<(AccountName, UnixMillis)>),
-    /// Where the stored event history starts, and how often each event consumer was replayed.
+    /// The start of the stored event history, and how often each consumer's position was reset to replay
+    /// events.
     Journal(JournalState),
     ArchiveGeneration(u64),
     ArchiveFiles(Vec<ArchiveFile>),
     ArchivedUnits(Vec<ArchivedUnitsRow>),
     /// Records of the buyers whose personal data was erased.
     Tombstones(Vec<Tombstone>),
-    /// The id that the next access list will get. An access list is a queue, waitlist or draw (lottery).
+    /// The id that the next waiting list will get. A waiting list is a queue, a waitlist or a lottery draw.
     NextWaitingList(WaitingListId),
     WaitingLists(Vec<WaitingList>),
-    /// The buyers' entries in the access lists.
+    /// The buyers' entries in the waiting lists.
     WaitingListEntries(Vec<WaitingListEntry>),
-    /// The opaque compare-and-set value that the shard stores for the node.
+    /// An opaque compare-and-set value, which the nodes use to coordinate changes to the cluster's
+    /// membership.
     CasValue(CasRegister),
 }
 
@@ -88,7 +94,7 @@ pub(super) struct ProductRow {
     pub(super) archived: bool,
 }
 
-/// This shard's share (lane) of a product whose stock is split across shards.
+/// This shard's share (lane) of a product's stock, if that stock is split across shards.
 #[derive(Encode, Decode)]
 pub(super) struct LaneRow {
     pub(super) product: u32,
@@ -98,6 +104,8 @@ pub(super) struct LaneRow {
 #[derive(Encode)]
 pub(super) struct ReservationRow {
     pub(super) id: ReservationId,
+    /// For an unfinished reservation, the sequence number of its creation event. Otherwise, its deletion
+    /// time.
     pub(super) sequence_or_purge_time: u64,
     pub(super) created_at: UnixMillis,
     pub(super) price: Money,
@@ -166,13 +174,14 @@ pub(super) struct ArchivedUnitsRow {
 pub(super) struct IdempotencyRow {
     pub(super) key: IdempotencyFingerprint,
     pub(super) created_at: UnixMillis,
+    /// The reservation, refund or stored result that the original request produced. `kind` says which.
     pub(super) subject: u32,
     /// The buyer who sent the key, or `None` for an operator.
     pub(super) owner: Option<u32>,
     pub(super) kind: ResultKind,
 }
 
-/// The record counts and the state hash. Record kinds missing from [`RecordCounts`] are verified only by the hash.
+/// The record counts and the state hash. Only the hash verifies the kinds that [`RecordCounts`] omits.
 #[derive(Debug, PartialEq, Eq, Encode, Decode)]
 pub(super) struct Footer {
     pub(super) counts: RecordCounts,

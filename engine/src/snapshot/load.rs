@@ -1,4 +1,4 @@
-//! Loads a snapshot chunk by chunk. A slot is a record's position in the shard's storage.
+//! Loads a shard's state from a snapshot, chunk by chunk.
 
 use super::error::Error;
 use super::format::{Footer, Header, RecordCounts, SnapshotSection};
@@ -35,7 +35,8 @@ impl SnapshotLoader {
         }
     }
 
-    /// Sets the newest supported [state machine version](crate::MAX_STATE_MACHINE_VERSION). See [`Shard::with_max_state_machine_version`].
+    /// Sets the newest [state machine version](crate::MAX_STATE_MACHINE_VERSION) that the loader accepts. See
+    /// [`Shard::with_max_state_machine_version`].
     #[must_use]
     pub fn with_max_state_machine_version(self, version: u16) -> SnapshotLoader {
         SnapshotLoader { shard: self.shard.with_max_state_machine_version(version), ..self }
@@ -150,7 +151,8 @@ impl SnapshotLoader {
         }
     }
 
-    /// Enforces the section order: one header first, one end last, and the other kinds in order between them.
+    /// Enforces the section order: one header, then the other kinds of section in write order, then one
+    /// footer.
     fn check_section_order(&mut self, write_order: u8) -> Result<(), Error> {
         let is_in_order = match self.last_write_order {
             None => write_order == 0,
@@ -163,7 +165,8 @@ impl SnapshotLoader {
         Ok(())
     }
 
-    /// Defers indexing for the kinds that can have millions of rows, until a section of another kind follows.
+    /// Defers indexing if `section` is of a kind that can have millions of rows. The index is built when a
+    /// section of another kind follows.
     fn start_bulk_insert(&mut self, section: &SnapshotSection) {
         match section {
             SnapshotSection::Buyers(_) => self.shard.buyers.start_bulk_insert(),
@@ -213,8 +216,8 @@ impl SnapshotLoader {
         }
     }
 
-    /// Returns whether exactly the products that are split across shards have a lane (this shard's share of
-    /// the stock).
+    /// Returns whether each product that is split across shards has a lane (this shard's share of the stock),
+    /// and no other product has a lane.
     fn are_lanes_complete(&self) -> bool {
         let mut products = self.shard.products.iter_by_id();
         products.all(|product| (product.terms.lane_count > 1) == product.lane.is_some())

@@ -1,7 +1,7 @@
 //! Converts snapshot rows to records and rebuilds the derived data. Each kind of row has one method.
 //!
-//! Rows refer to each other by rank: their index among the rows of their kind. Records refer to each other by
-//! slot: their position in storage. A new shard assigns slots consecutively, so rank and slot are equal.
+//! A row refers to another row by its index among the rows of that kind. In memory, records refer to each
+//! other by storage slot. A new shard assigns slots consecutively, so each row's index equals its slot.
 //!
 //! Buyers, reservations, orders and idempotency records are indexed after the last row of their kind.
 //! Indexing detects duplicates, so the methods for these kinds do not check for them.
@@ -101,7 +101,8 @@ impl SnapshotLoader {
     pub(super) fn restore_orders(&mut self, rows: Vec<OrderRow>) -> Result<(), Error> {
         let mut rows = rows.into_iter();
         while rows.len() > 0 {
-            // Each order looks up its reservation, which would be a cache miss.
+            // Prefetch the reservations, because each order looks up its reservation and would miss the CPU
+            // cache.
             self.shard.reservations.prefetch(rows.as_slice().iter().map(|row| row.reservation));
             rows.by_ref().take(PREFETCH_WINDOW).try_for_each(|row| self.restore_order(row))?;
         }
@@ -166,8 +167,8 @@ impl SnapshotLoader {
         Ok(())
     }
 
-    /// Sagas (records of payment attempts) load before reservations, because a reservation's deadline depends
-    /// on its saga.
+    /// Restores a saga (the record of a reservation's payment attempts). Sagas load before reservations,
+    /// because a reservation's deadline depends on its saga.
     pub(super) fn restore_saga(&mut self, saga: Saga) -> Result<(), Error> {
         check_absent(self.shard.sagas.find(saga.reservation))?;
         self.shard.add_saga(saga);

@@ -1,5 +1,5 @@
-//! Converts records to snapshot rows. Slots (in-memory indexes, which have gaps) are replaced with ranks
-//! (consecutive indexes).
+//! Converts in-memory records to snapshot rows. In memory, a record refers to another by its slot, a storage
+//! index that can have gaps. A row uses the rank instead: the record's index when the gaps are left out.
 
 use super::format::{
     ArchivedUnitsRow, IdempotencyRow, LaneRow, OrderRow, ProductRow, ProviderPaymentRow, ProviderRefundRow,
@@ -81,7 +81,8 @@ impl RankMaps {
         ArchivedUnitsRow { buyer: self.buyers.rank_of(buyer), product: self.products.rank_of(product), units }
     }
 
-    /// Returns the row for this shard's share (lane) of the stock, if the product is split across shards.
+    /// Returns the row for the product's stock lane (this shard's share of the stock), or `None` if the stock
+    /// is not split across shards.
     pub(super) fn lane_row(&self, slot: StorageSlot, record: &Product) -> Option<LaneRow> {
         Some(LaneRow { lane: record.lane.as_deref()?.clone(), product: self.products.rank_of(slot) })
     }

@@ -44,15 +44,16 @@ pub struct StateSnapshot {
     pub(crate) archive: ArchiveManifest,
     pub(super) archived_units: SlabSnapshot<ArchivedUnits>,
     pub(super) tombstones: Tombstones,
-    /// The queues (waiting rooms), waitlists and draws (lotteries).
+    /// The queues (waiting rooms), waitlists and lottery draws.
     pub(super) waiting_lists: WaitingListsSnapshot,
     pub(super) provider_cursors: BTreeMap<AccountName, UnixMillis>,
-    /// An opaque compare-and-set value that the shard stores for the node.
+    /// A compare-and-set value that the shard replicates on behalf of the server. The engine does not
+    /// interpret it.
     pub(super) cas_value: CasRegister,
 }
 
 impl Shard {
-    /// Takes a snapshot. Cost: one pointer per 2,048 records.
+    /// Takes a snapshot. This copies only one pointer per 2,048 records.
     pub fn snapshot(&self) -> StateSnapshot {
         let (idempotency_records, stored_results) = self.idempotency.snapshot();
         StateSnapshot {
@@ -86,8 +87,8 @@ impl StateSnapshot {
         self.state_hash
     }
 
-    /// Drops the data that [`crate::lists`] does not need, so that the shard does not have to copy those
-    /// pages on write.
+    /// Drops the data that is not needed to list reservations and orders (see [`crate::lists`]), so that the
+    /// shard does not have to copy those pages on write.
     pub(crate) fn trim_for_lists(self) -> StateSnapshot {
         let (refunds, idempotency_records, stored_results) =
             (SlabSnapshot::default(), SlabSnapshot::default(), SlabSnapshot::default());
@@ -159,7 +160,8 @@ impl StateSnapshot {
         hashing::hash_text(&self.hash_key(), self.buyers.at(slot))
     }
 
-    /// Returns the shard's secret. An uninitialized shard has nothing to hash, so the default is never used.
+    /// Returns the shard's secret, which is the key for hashing ids. An uninitialized shard has no secret,
+    /// but it has no ids either, so the all-zero fallback is never used.
     pub(crate) fn hash_key(&self) -> [u8; 16] {
         self.secret.unwrap_or_default()
     }
@@ -183,7 +185,7 @@ impl StateSnapshot {
 
     pub(super) fn reservations_with_saga(&self) -> impl Iterator<Item = (&Reservation, &Saga)> {
         let sagas = self.sagas_by_reservation();
-        // Skip the scan on a shard without provider payments.
+        // Only a reservation with a provider payment has a saga. Without sagas, skip the scan.
         let reservations = (!sagas.is_empty()).then(|| self.reservations.iter());
         reservations
             .into_iter()

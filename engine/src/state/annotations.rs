@@ -5,8 +5,8 @@ use bincode::{Decode, Encode};
 use super::digest::DigestMixer;
 use crate::types::{ChargeLine, Metadata, ShopReference};
 
-/// An optional reference (the shop's own id), metadata and edits. One pointer wide, and allocates nothing if
-/// all are absent.
+/// The optional reference (an id chosen by the merchant), metadata and edits of a reservation or an order.
+/// The value is one pointer wide, and allocates nothing if all three are absent.
 #[derive(Clone, Default)]
 pub(crate) struct Annotations(Option<Box<StoredAnnotations>>);
 
@@ -25,8 +25,8 @@ struct FullAnnotations {
 
 const _: () = assert!(size_of::<StoredAnnotations>() == size_of::<ShopReference>());
 
-/// The data that edits add to a reservation. The resulting order keeps only `charges`: the amounts that the
-/// shop added to the price, such as shipping.
+/// The data that edits add to a reservation. When the reservation becomes an order, the order keeps only
+/// `charges`: the amounts that the merchant added to the price, such as shipping.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ReservationEdits {
     pub(crate) charges: Option<Vec<ChargeLine>>,
@@ -34,7 +34,8 @@ pub(crate) struct ReservationEdits {
     pub(crate) buyer_edit_count: u8,
 }
 
-/// The values of a reservation before its first edit. A retry of an earlier request must still return them.
+/// The values of a reservation before its first edit. They are kept because a retry of a request from before
+/// the edit must still return them.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct OriginalHold {
     pub(crate) quantity: u32,
@@ -95,8 +96,8 @@ impl Annotations {
         self.edits()?.charges.as_deref()
     }
 
-    /// Mixes the annotations into `mix`. Absent metadata and edits are skipped, so that the hash equals the
-    /// hash that earlier releases compute.
+    /// Adds the annotations to the hash in `mix`. Absent metadata and edits add nothing, so that a record
+    /// without them has the same hash as in earlier releases.
     pub(crate) fn mix_into(&self, mix: DigestMixer) -> DigestMixer {
         let mix = mix.mix_text(self.reference().map(|reference| &**reference));
         let Some(all) = self.as_full() else { return mix };

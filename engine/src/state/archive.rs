@@ -1,5 +1,6 @@
-//! The part of the order archive that stays in memory: the list of files, and each buyer's number of archived
-//! units. Those numbers are kept only for products whose group has, or can still get, a per-buyer limit.
+//! The in-memory part of the order archive, which moves the orders of finished sales to files. Memory holds
+//! the list of files and the number of archived units per buyer and product. These numbers are kept only if
+//! the product's group has a per-buyer purchase limit or can still get one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +19,7 @@ pub struct ArchiveManifest {
 }
 
 impl ArchiveManifest {
-    /// Returns the number of commands that have archived, restored, rewritten or erased something.
+    /// Returns the number of commands that have changed the archive.
     pub fn generation(&self) -> u64 {
         self.generation
     }
@@ -74,7 +75,8 @@ fn digest_of_file(file: &ArchiveFile) -> u64 {
     DigestMixer::new(DigestKind::ArchiveFile).mix_encoded(file).finish()
 }
 
-/// The units that a buyer has in archived orders of one product. They count against the group's limit.
+/// The units that a buyer has in archived orders of one product. They count against the per-buyer purchase
+/// limit of the product's group.
 #[derive(Clone, Copy)]
 pub(crate) struct ArchivedUnits {
     pub(crate) buyer: StorageSlot,

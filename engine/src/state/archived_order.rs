@@ -1,4 +1,5 @@
-//! An order with its refunds, in the form that archive files store. It refers to no record in memory.
+//! The form in which archive files store the orders of finished sales. It is self-contained: it refers to no
+//! record in memory.
 
 use bincode::{Decode, Encode};
 
@@ -122,8 +123,7 @@ impl ArchivedOrder {
         self.to_refunds(NO_SLOT).rev().map(|refund| refund.view(self.id, self.price.currency)).collect()
     }
 
-    /// Converts to an in-memory order. `product` and `buyer` are the storage indexes of its product and
-    /// buyer.
+    /// Converts to an in-memory order.
     pub(crate) fn to_order(&self, product: StorageSlot, buyer: StorageSlot) -> Order {
         Order {
             id: self.id,
@@ -145,7 +145,7 @@ impl ArchivedOrder {
         }
     }
 
-    /// Converts the refunds to in-memory records, oldest first. `order` is the order's storage index.
+    /// Converts the refunds to in-memory records, oldest first.
     pub(crate) fn to_refunds(&self, order: StorageSlot) -> impl DoubleEndedIterator<Item = Refund> {
         self.refunds.iter().cloned().map(
             move |ArchivedRefund { id, created_at, amount, wants_restock, provider }| Refund {
@@ -159,8 +159,8 @@ impl ArchivedOrder {
         )
     }
 
-    /// Returns whether the order meets the conditions for archiving. An archived order keeps meeting them, so
-    /// this is false only for an order that did not come from an archive file.
+    /// Applies [`can_archive_order`] to this order. Every order from an archive file passes, so `false` shows
+    /// that the order did not come from one.
     pub(crate) fn is_archivable(&self, now: UnixMillis) -> bool {
         let refunds: Vec<Refund> = self.to_refunds(NO_SLOT).collect();
         can_archive_order(&self.to_order(NO_SLOT, NO_SLOT), &refunds.iter().collect::<Vec<_>>(), now)
@@ -195,8 +195,9 @@ impl ArchivedOrder {
     }
 }
 
-/// Returns whether an order whose reservation was purged can leave memory: it needs no call to the provider,
-/// needs no attention from an operator, and no idempotency record refers to one of its refunds.
+/// Returns whether an order can move from memory to an archive file. The order must need neither a call to
+/// the payment provider nor an operator's attention, and the idempotency records of its refunds must have
+/// expired. The caller must check that the order's reservation has already been purged.
 pub(crate) fn can_archive_order(order: &Order, refunds: &[&Refund], now: UnixMillis) -> bool {
     let is_refund_settled = |refund: &&Refund| {
         refund.status() != RefundStatus::Pending

@@ -1,5 +1,5 @@
-//! Buyer records, addressed by [`StorageSlot`]. For each buyer, they track the number of idempotency keys, the units
-//! that count against purchase limits, and the live (held or paying) reservations.
+//! Buyer records, addressed by [`StorageSlot`]. Each tracks a buyer's number of idempotency keys, the units
+//! that count against purchase limits, and the reservations that are live (awaiting or undergoing payment).
 
 use std::hint::black_box;
 
@@ -11,7 +11,7 @@ use super::usage::{BuyerUsage, ProductUsage, UsageKey};
 use super::{NO_SLOT, StorageSlot, hashing};
 use crate::types::BuyerId;
 
-/// A buyer's counters, derived from the records that refer to the buyer.
+/// A buyer's counters, derived from the records (such as reservations and orders) that refer to the buyer.
 #[derive(Default)]
 struct BuyerCounters {
     /// The keyed hash of the buyer's id.
@@ -41,7 +41,8 @@ impl Buyers {
         self.index.prefetch(hashes);
     }
 
-    /// Prefetches the record that most likely has this id hash into the CPU cache, and returns its slot.
+    /// Loads a buyer's record into the CPU cache, and returns its slot. Ids are not compared, so a hash
+    /// collision can select the wrong buyer.
     pub(crate) fn prefetch_record(&self, hash: u64) -> Option<StorageSlot> {
         let slot = self.index.find_unverified(hash)?;
         black_box((self.ids.get(slot).is_some(), self.idempotency_key_count(slot)));
@@ -52,7 +53,8 @@ impl Buyers {
         black_box(self.idempotency_key_count(slot));
     }
 
-    /// Prefetches the buyer's id string and the list link of its first live reservation.
+    /// Loads the buyer's id string, and the head of the buyer's list of live reservations, into the CPU
+    /// cache.
     pub(crate) fn prefetch_referenced(&self, slot: StorageSlot) {
         black_box(self.ids.at(slot).as_bytes().first());
         if let Some(BuyerUsage::One(entry)) = self.usage(slot) {
@@ -68,7 +70,7 @@ impl Buyers {
         slot
     }
 
-    /// See [`HashIndex::start_bulk_insert`].
+    /// Defers indexing: buyers added from now on cannot be found until [`Buyers::finish_bulk_insert`].
     pub(crate) fn start_bulk_insert(&mut self) {
         self.index.start_bulk_insert();
     }
@@ -111,7 +113,7 @@ impl Buyers {
         self.counters.get(slot).map_or(0, |counters| counters.idempotency_key_count)
     }
 
-    /// Counts a new idempotency record, which also references the buyer.
+    /// Counts a new idempotency record of the buyer, and increments the buyer's reference count for it.
     pub(crate) fn add_idempotency_ref(&mut self, slot: StorageSlot) {
         let counters = self.counters.at_mut(slot);
         counters.idempotency_key_count += 1;
@@ -129,7 +131,7 @@ impl Buyers {
         self.usage(slot).and_then(|usage| usage.get(usage_key)).map_or(0, |entry| entry.units)
     }
 
-    /// Like [`Buyers::units`], across all products of a group.
+    /// Like [`Buyers::units_of_product`], but summed over a product group (the variants of one product).
     pub(crate) fn units_of_group(&self, slot: StorageSlot, group: u32) -> u64 {
         self.usage(slot).map_or(0, |usage| usage.units_of_group(group))
     }
@@ -147,7 +149,7 @@ impl Buyers {
         self.counters.at_mut(slot).usage.subtract(usage_key, units);
     }
 
-    /// Adds a reservation to the buyer's live list. Its units must already be added.
+    /// Adds a reservation to the buyer's list of live reservations. Call [`Buyers::add_units`] first.
     pub(crate) fn link_live_reservation(
         &mut self,
         slot: StorageSlot,
@@ -159,7 +161,8 @@ impl Buyers {
         }
     }
 
-    /// Removes a reservation from the buyer's live list. Call this before removing its units.
+    /// Removes a reservation from the buyer's list of live reservations. Call this before
+    /// [`Buyers::remove_units`].
     pub(crate) fn unlink_live_reservation(
         &mut self,
         slot: StorageSlot,
@@ -181,8 +184,8 @@ impl Buyers {
         self.live_reservation_lists.iter_back(entry.map_or(NO_SLOT, |entry| entry.live_reservations_head))
     }
 
-    /// Iterates over the buyer's live reservations in a group: oldest product first, then newest reservation
-    /// first.
+    /// Iterates over the buyer's live reservations in a product group: oldest product first, and within a
+    /// product, newest reservation first.
     pub(crate) fn live_reservations_of_group(
         &self,
         slot: StorageSlot,
@@ -196,7 +199,7 @@ impl Buyers {
             .flat_map(|entry| self.live_reservation_lists.iter_back(entry.live_reservations_head))
     }
 
-    /// Frees memory that only removed buyers and reservations used.
+    /// Frees the memory left unused by removed buyers and reservations.
     pub(crate) fn release_unused(&mut self) {
         self.counters.release_unused(|counters| counters.ref_count == 0 && counters.hash == 0);
         self.live_reservation_lists.release_unused();

@@ -1,5 +1,5 @@
-//! An array indexed by [`StorageSlot`] (a record's storage index). It grows one chunk at a time, so existing entries
-//! are never copied.
+//! An array indexed by [`StorageSlot`] (a record's storage index). It grows one chunk at a time, so existing
+//! entries are never copied.
 
 use super::StorageSlot;
 
@@ -37,7 +37,7 @@ impl<T: Default> ChunkedVec<T> {
         unused.for_each(|chunk| *chunk = Box::default());
     }
 
-    /// Kept out of line so that inlined lookups stay a few instructions long.
+    /// Allocates a chunk. It is `#[cold]` so that the inlined lookups stay a few instructions long.
     #[cold]
     fn allocate(&mut self, chunk_index: usize) {
         self.chunks.resize_with(self.chunks.len().max(chunk_index + 1), Box::default);

@@ -42,8 +42,8 @@ pub(crate) enum DigestKind {
     CasValue,
 }
 
-/// Returns the digest of the register, an opaque compare-and-set value that the shard stores for the node. It
-/// is 0 if the register was never written, so that states from earlier releases keep their hash.
+/// Returns the digest of the shard's compare-and-set value, which the engine stores but does not interpret.
+/// Returns 0 if the value was never written, so that states from earlier releases keep their hash.
 pub(crate) fn cas_value_digest(cas_value: &CasRegister) -> u64 {
     if cas_value.version == 0 {
         return 0;

@@ -1,6 +1,6 @@
-//! Tombstones of buyers whose personal data was erased. They hide a buyer in the files that the engine cannot
-//! change: the event journal and the order archive. A tombstone is found by a keyed hash of the buyer's id,
-//! and does not store the id.
+//! Tombstones of buyers whose personal data was erased. The engine cannot change the event files and archived
+//! order files on disk, so readers use the tombstones to redact what they read from those files. A tombstone
+//! stores a keyed hash of the buyer's id, never the id itself.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,12 +13,13 @@ use crate::types::idempotency::keyed_hash;
 use crate::types::limits::ERASURES_MAX;
 use crate::types::{BuyerId, CommandSuccess, Event, EventPayload, Metadata};
 
-/// The point of a buyer's latest erasure, as an event sequence number and an archive generation. Data created
-/// after that point is not affected.
+/// Records when a buyer was last erased. Data created after that point is not redacted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Tombstone {
     pub(crate) buyer_hash: [u8; 16],
     pub(crate) event_sequence: u64,
+    /// The order archive's change counter at the erasure. A file is numbered with the counter's value at its
+    /// creation, so files with a lower number predate the erasure.
     pub(crate) archive_generation: u64,
 }
 
@@ -110,8 +111,8 @@ pub(crate) fn buyer_hash(secret: &[u8; 16], buyer: &BuyerId) -> [u8; 16] {
     keyed_hash(secret, buyer.as_bytes())
 }
 
-/// Returns a copy of a stored result without the id and metadata of `buyer`, or `None` if the result contains
-/// neither.
+/// Returns a copy of the command result `done` without the id and metadata of `buyer`. Returns `None` if the
+/// result contains neither.
 pub(crate) fn redacted_result(done: &CommandSuccess, buyer: &BuyerId) -> Option<CommandSuccess> {
     let mut done = match done {
         CommandSuccess::Reservation(view) if view.buyer == *buyer => done.clone(),

@@ -1,15 +1,15 @@
 //! A hash index from keys to slots (record indexes). A lookup usually reads one cache line.
 //!
 //! The index is split into many small partitions that grow independently. Each is an array of buckets, about
-//! three quarters full. A bucket fills one cache line and stores each slot with a tag: 16 bits of its hash.
-//! The tag rules out most mismatches without reading the record. It also selects the entry's home bucket,
-//! where probing starts, so a partition can grow without reading any records.
+//! three quarters full. A bucket fills one cache line and stores each slot with a tag: 16 bits of the key's
+//! hash. The tag rules out most mismatches without reading the record. It also selects the entry's home
+//! bucket, where probing starts, so a partition can grow without reading any records.
 
 use std::hint::black_box;
 
 use super::StorageSlot;
 
-/// Number of commands whose lookups are prefetched together. Their data should fit in the L1 cache.
+/// Number of lookups that are prefetched together. Their data should fit in the L1 cache.
 pub const PREFETCH_WINDOW: usize = 32;
 /// Number of partitions. With ten million entries in the index, growing one partition moves only about five
 /// thousand entries.
@@ -65,8 +65,8 @@ impl HashIndex {
             count += 1;
         }
         while count > 0 {
-            // This fold only loads, so that many cache misses fit in the CPU's out-of-order window (about 200
-            // instructions) and overlap.
+            // This loop does little besides reading memory, so that many reads fit in the CPU's out-of-order
+            // window (about 200 instructions). Their cache misses then overlap.
             black_box(
                 runs[..count].iter().filter_map(|run| run.first()).fold(0, |all, bucket| all | bucket.len),
             );
@@ -99,8 +99,8 @@ impl HashIndex {
         self.deferred_inserts.get_or_insert_default();
     }
 
-    /// Performs the deferred inserts, if any. It fills one partition at a time, which stays in the CPU cache
-    /// and grows only once.
+    /// Performs the deferred inserts, if any. Partitions are filled one at a time, so that each partition
+    /// stays in the CPU cache and grows only once.
     ///
     /// # Errors
     /// Fails if `have_same_key` is true for two slots. The index is then incomplete.
@@ -137,7 +137,7 @@ fn tag_of(hash: u64) -> u16 {
     u16::try_from(hash & 0xffff).unwrap_or(0)
 }
 
-/// A counting sort, which takes linear time.
+/// Uses a counting sort, which takes linear time.
 fn sort_by_partition(entries: Vec<BulkEntry>) -> Vec<BulkEntry> {
     let mut positions = vec![0; PARTITIONS];
     entries.iter().for_each(|entry| positions[usize::from(entry.partition)] += 1);

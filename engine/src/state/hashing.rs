@@ -1,4 +1,5 @@
-//! Hash functions for the indexes. Hashes of client input are keyed with a secret to prevent hash flooding.
+//! Hash functions for a shard's in-memory hash tables. Hashes of client input are keyed with a secret to
+//! prevent hash flooding.
 
 use std::hash::Hasher;
 
@@ -13,12 +14,13 @@ pub(crate) fn hash_text(secret: &[u8; 16], text: &str) -> u64 {
     hasher.finish()
 }
 
-/// Hashes an id's random bits. The gateway generates them, so they need mixing but no key.
+/// Hashes an id's random bits. Clients cannot choose them, so the hash needs no secret.
 pub(crate) fn hash_random_bits(random: u64) -> u64 {
     folded_multiply(random ^ 0x2d35_8dcc_aa6c_78a5, 0x9e37_79b9_7f4a_7c15)
 }
 
-/// Derives an index hash from `scope`, the keyed hash of an idempotency key with its caller and route.
+/// Hashes `scope`, which identifies an idempotency key together with its caller and route. `scope` is itself
+/// a keyed hash, so this hash needs no secret.
 pub(crate) fn hash_idempotency_scope(scope: &[u8; 16]) -> u64 {
     let [a, b, c, d, e, f, g, h, ..] = *scope;
     hash_random_bits(u64::from_le_bytes([a, b, c, d, e, f, g, h]))

@@ -1,5 +1,6 @@
-//! Idempotency records: the result of each successful request that had an idempotency key. They refer to
-//! other records by [`StorageSlot`], and are retained for one day by the replicated clock ([`UnixMillis`]).
+//! Idempotency records: the result of each successful request that had an idempotency key. A record refers to
+//! reservations, refunds and buyers by [`StorageSlot`]. It is kept for one day, measured by the shard's
+//! replicated clock.
 
 use std::sync::Arc;
 
@@ -13,7 +14,8 @@ use super::{NO_SLOT, StorageSlot, hashing};
 use crate::types::limits::RECORD_RETENTION;
 use crate::types::{CommandSuccess, IdempotencyFingerprint, UnixMillis};
 
-/// The variant of a recorded [`CommandSuccess`]. With the record's `subject`, it is enough to rebuild the response.
+/// The variant of a recorded [`CommandSuccess`]. The variant and [`IdempotencyRecord::subject`] are enough to
+/// rebuild the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum ResultKind {
     Reserved,
@@ -26,13 +28,13 @@ pub(crate) enum ResultKind {
     Refunded,
     /// The whole result is stored. Used for rare commands, such as operator commands and reservation edits.
     Stored,
-    /// A payment attempt, with its number.
+    /// A payment attempt started. The value is the attempt's number.
     PaymentStarted(u8),
     RefundStarted,
 }
 
 impl ResultKind {
-    /// Returns this kind's value in the state hash.
+    /// Returns the number that represents this kind in the hash of the shard's state.
     fn hash_code(self) -> u64 {
         match self {
             ResultKind::Reserved => 0,
@@ -72,9 +74,10 @@ pub(crate) enum SubjectKind {
 pub(crate) struct IdempotencyRecord {
     pub(crate) key: IdempotencyFingerprint,
     pub(crate) created_at: UnixMillis,
-    /// The slot of the reservation, refund or stored result. [`ResultKind::subject`] says which.
+    /// The slot of the reservation, refund or stored result. [`ResultKind::subject_kind`] says which.
     pub(crate) subject: StorageSlot,
-    /// The buyer who sent the key, or [`NO_SLOT`] for an operator. Each buyer has a limited number of keys.
+    /// The buyer who sent the idempotency key, or [`NO_SLOT`] if an operator sent it. The owner is recorded
+    /// because each buyer may have only a limited number of keys.
     pub(crate) owner: StorageSlot,
     pub(crate) kind: ResultKind,
 }
@@ -127,7 +130,7 @@ impl IdempotencyStore {
         self.index.insert(hash, slot);
     }
 
-    /// See [`HashIndex::start_bulk_insert`].
+    /// Defers the indexing of added records until [`IdempotencyStore::finish_bulk_insert`].
     pub(crate) fn start_bulk_insert(&mut self) {
         self.index.start_bulk_insert();
     }

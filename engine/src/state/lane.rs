@@ -6,17 +6,17 @@ use super::digest::DigestMixer;
 use crate::types::Stock;
 use crate::types::lane::{LaneInfo, LaneLink, LaneUsage, LaneView};
 
-/// A lane's state, in addition to the product's stock.
+/// The state that a lane needs besides its stock counters, which are in the product record.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Lane {
     /// The zero-based lane index.
     pub(crate) index: u16,
     /// The units sent to other lanes, minus those received.
     pub(crate) net_exported_units: i64,
-    /// The version of the product's terms. Lane 0 increments it with each edit, and the other lanes copy it
-    /// with the terms.
+    /// The version of the product's sale terms, such as its price. Lane 0 owns the terms and increments the
+    /// version with each edit. The other lanes copy the terms and the version.
     pub(crate) terms_version: u64,
-    /// The newest reported counts of each other lane, in index order. Only lane 0 has any.
+    /// The held and sold units that each other lane last reported, in index order. Empty except in lane 0.
     pub(crate) usage_reports: Vec<LaneUsage>,
     /// The number of times that this lane's available stock has increased.
     pub(crate) gain_count: u64,
@@ -37,7 +37,7 @@ impl Lane {
         }
     }
 
-    /// Records another lane's counts, unless newer ones are known.
+    /// Records another lane's held and sold units, unless a newer report is already known.
     pub(crate) fn record_usage(&mut self, report: LaneUsage) {
         match self.usage_reports.binary_search_by_key(&report.lane, |known| known.lane) {
             Ok(index) if self.usage_reports[index].version < report.version => {

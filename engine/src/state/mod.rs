@@ -1,8 +1,8 @@
 //! The in-memory layout of a shard's state.
 //!
 //! Records live in copy-on-write pages and refer to each other by slot: an index into those pages. Slots can
-//! differ between replicas, so no observable behaviour depends on them. Indexes, timers and buyer counters
-//! are derived from the records and are not part of snapshots. All structures grow incrementally.
+//! differ between replicas, so observable behaviour must not depend on them. Indexes, timers and per-buyer
+//! counters are derived from the records and are not part of snapshots. All structures grow in small steps.
 
 pub(crate) mod annotations;
 pub(crate) mod archive;
@@ -36,11 +36,12 @@ pub(crate) mod waiters;
 pub(crate) mod waiting_list;
 pub(crate) mod waiting_lists;
 
-/// A record's index in its [`paged_slab::Pages`].
+/// A record's index in its [`paged_slab::PagedSlab`].
 pub(crate) type StorageSlot = u32;
 
 pub(crate) const NO_SLOT: StorageSlot = StorageSlot::MAX;
 
-/// A broken invariant. The caller leaves the stock unchanged and freezes the product, which stops its sale.
+/// The error for a broken stock invariant. The command that detects it leaves the stock unchanged and freezes
+/// the product, which stops the product's sale.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct InvariantViolation;

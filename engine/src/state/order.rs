@@ -1,4 +1,5 @@
-//! Order records, addressed by [`StorageSlot`], and their indexes. An order is removed only when it is archived.
+//! A shard's in-memory order records and their indexes. An order is addressed by its [`StorageSlot`]. It is
+//! removed only when it moves to the archive files on disk.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +28,7 @@ pub(crate) struct ProviderPayment {
     pub(crate) intent: IntentId,
     /// The number of the payment attempt that was authorized.
     pub(crate) attempt: u8,
-    /// Changes made outside flashsale. Boxed because most payments have no such changes.
+    /// Boxed because most payments have no such changes.
     pub(crate) changes_at_provider: Extension<Option<Box<ChangesAtProvider>>>,
     pub(crate) capture: CaptureStatus,
     /// The amount in pending refunds, in minor units.
@@ -36,16 +37,17 @@ pub(crate) struct ProviderPayment {
     pub(crate) wants_restock: bool,
 }
 
-/// Changes to a payment that were made in the provider's dashboard or by the buyer's bank. Refunds made there
-/// are stored as ordinary refund records instead.
+/// Changes to a payment that were made in the provider's dashboard or by the buyer's bank. Refunds made in
+/// the dashboard are not included, because they are stored as ordinary refund records.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ChangesAtProvider {
     /// The part of the total that a partial capture left uncollected.
     pub(crate) uncaptured_amount: u64,
     /// The disputes, oldest first.
     pub(crate) disputes: Vec<Dispute>,
-    /// Counts the requests to read the payment from the provider, and how many of them a read has covered.
+    /// Counts the requests to re-read the payment from the provider, and how many were fulfilled.
     pub(crate) sync_requests: ProviderEventCounter,
+    /// The provider's latest webhook events for this payment, kept to recognize duplicates.
     pub(crate) seen_events: RecentEventHashes,
 }
 
@@ -73,7 +75,7 @@ pub(crate) struct Order {
     pub(crate) created_at: UnixMillis,
     /// The total price, in minor units.
     pub(crate) amount: u64,
-    /// The amount in succeeded refunds.
+    /// The total of the refunds that have succeeded.
     pub(crate) refunded_amount: u64,
     pub(crate) product: StorageSlot,
     pub(crate) buyer: StorageSlot,
@@ -82,9 +84,10 @@ pub(crate) struct Order {
     pub(crate) returned_units: u32,
     pub(crate) currency: Currency,
     pub(crate) status: OrderStatus,
-    /// Whether a refund or a failed capture put all units that were not returned back on sale.
+    /// Whether the order's units went back on sale after a refund or a failed capture. This covers all units
+    /// except `returned_units`.
     pub(crate) restocked: bool,
-    /// `None` for free orders and for payments that the shop collected. Boxed to keep those orders small.
+    /// `None` for free orders and for payments that the merchant collected. Boxed to keep those orders small.
     pub(crate) provider_payment: Option<Box<ProviderPayment>>,
 }
 
@@ -111,8 +114,8 @@ impl Order {
         self.amount.saturating_sub(self.changes_at_provider().map_or(0, |outside| outside.uncaptured_amount))
     }
 
-    /// Returns the number of the latest request to read the payment from the provider, if no read has covered
-    /// that request. A payment whose capture failed is never read.
+    /// Returns the number of the latest request to re-read the payment from the provider, unless that request
+    /// has been fulfilled. A payment whose capture failed is never re-read.
     pub(crate) fn pending_sync(&self) -> Option<u64> {
         self.changes_at_provider()?
             .sync_requests
@@ -134,8 +137,9 @@ impl Order {
         self.paid_amount().saturating_sub(self.refunded_amount).saturating_sub(refunding)
     }
 
-    /// Returns whether the units were restocked but a succeeded refund later failed at the bank. The buyer
-    /// then has neither the goods nor the money, unless a dispute has returned it.
+    /// Returns whether the units went back on sale after a refund, but the bank later failed that refund. The
+    /// buyer then has neither the goods nor the money. Returns `false` if the buyer got the money back
+    /// through a dispute.
     pub(crate) fn has_failed_refund_after_restock(&self) -> bool {
         self.restocked
             && self.capture_status() == CaptureStatus::Captured
@@ -165,8 +169,8 @@ impl Order {
         buyer: &BuyerId,
         state_machine_version: u16,
     ) -> OrderView {
-        // Under state machine version 1, views are part of events that older replicas must encode
-        // identically.
+        // Views are embedded in events, which all replicas must encode identically. Under state machine
+        // version 1, a replica may run an older release that lacks `returned_units`, so report 0.
         let returned = if state_machine_version > INITIAL_STATE_MACHINE_VERSION {
             self.quantity - self.sold_units()
         } else {
@@ -231,7 +235,8 @@ impl Order {
 pub(crate) struct Orders {
     pages: PagedSlab<Order>,
     index: HashIndex,
-    /// The orders that have a charge, by reservation id. The provider's events identify an order that way.
+    /// Indexes the orders that were paid through the provider by reservation id, because the provider's
+    /// webhook events identify an order by that id.
     provider_paid_by_reservation: HashIndex,
     /// Each buyer's orders, so that reading or erasing them needs no scan.
     buyer_lists: SlotLists,
@@ -299,20 +304,20 @@ impl Orders {
         slot
     }
 
-    /// See [`HashIndex::start_bulk_insert`].
+    /// Defers the indexing of added orders until [`Orders::finish_bulk_insert`].
     pub(crate) fn start_bulk_insert(&mut self) {
         self.index.start_bulk_insert();
         self.provider_paid_by_reservation.start_bulk_insert();
     }
 
     pub(crate) fn finish_bulk_insert(&mut self) -> Result<(), DuplicateKey> {
-        // Orders may share a reservation id, because an order outlives its reservation.
+        // Orders may share a reservation id: the id can be reused once its reservation has been removed.
         self.provider_paid_by_reservation.finish_bulk_insert(|_, _| false)?;
         self.index.finish_bulk_insert(|a, b| self.pages.at(a).id == self.pages.at(b).id)
     }
 
-    /// Removes an order. It must have no open dispute or returned refund, because their counts are not
-    /// updated.
+    /// Removes an order. The order must have no open dispute and no failed refund after a restock, because
+    /// this method does not update the counts of such orders.
     pub(crate) fn remove(&mut self, slot: StorageSlot) -> Option<Order> {
         let order = self.pages.remove(slot)?;
         self.index.remove(hashing::hash_random_bits(order.id.random_bits()), slot);
@@ -327,7 +332,7 @@ impl Orders {
         Some(order)
     }
 
-    /// Iterates over a buyer's orders, in an order that can differ between replicas.
+    /// Iterates over a buyer's orders. The iteration order can differ between replicas.
     pub(crate) fn of_buyer(&self, buyer: StorageSlot) -> impl Iterator<Item = StorageSlot> {
         self.buyer_lists.iter(self.buyer_heads.get(buyer).copied().flatten().unwrap_or(NO_SLOT))
     }
@@ -352,8 +357,8 @@ impl Orders {
         change(&mut self.buyer_lists, head.get_or_insert(NO_SLOT), order);
     }
 
-    /// Adds a new or changed order to the counts of open disputes and returned refunds, and indexes its
-    /// charge if the charge is new.
+    /// Updates `disputed_count` and `failed_refund_after_restock_count` for a new or changed order. If the
+    /// order has just gained a provider payment, also adds it to `provider_paid_by_reservation`.
     fn index_and_count(&mut self, slot: StorageSlot, had_provider_payment: bool) {
         let order = self.pages.at(slot);
         self.failed_refund_after_restock_count += u64::from(order.has_failed_refund_after_restock());

@@ -1,9 +1,8 @@
-//! The replicated state of event consumers.
+//! The replicated state of a shard's event consumers.
 //!
-//! Under state machine version 1 (the first version of the state machine), the outbox also holds the unacknowledged
-//! events, encoded in append-only pages. A page is dropped as a whole, when all consumers have acknowledged
-//! it or the outbox is full. Later versions keep events only in each replica's journal: event files outside
-//! the replicated state.
+//! Under state machine version 1, the outbox also holds the unacknowledged events, encoded in append-only
+//! pages. A page is dropped as a whole, when all consumers have acknowledged it or the outbox is full. Later
+//! versions keep events only in the journal: a set of files on each replica, outside the replicated state.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -16,7 +15,7 @@ use crate::types::limits::OUTBOX_BYTES_MAX;
 use crate::types::{ConsumerName, Event};
 
 /// The capacity of a page. All replicas must agree on page boundaries, so changing this constant or
-/// [`LAST_EVENT_BYTES`] needs a new [version of the state machine's rules](crate::MAX_STATE_MACHINE_VERSION).
+/// [`LAST_EVENT_BYTES`] needs a new [state machine version](crate::MAX_STATE_MACHINE_VERSION).
 const PAGE_BYTES: usize = 32 << 10;
 /// The space reserved for a page's last event. A longer event, which is rare, doubles the page's allocation.
 const LAST_EVENT_BYTES: usize = 1 << 10;
@@ -25,7 +24,7 @@ const LAST_EVENT_BYTES: usize = 1 << 10;
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct OutboxPage {
     first_sequence: u64,
-    /// The end offset of each event in `bytes`.
+    /// The end offset of each event in `encoded_events`.
     end_offsets: Vec<u32>,
     encoded_events: Vec<u8>,
 }
@@ -89,10 +88,11 @@ pub(crate) struct Outbox {
 /// The consumer state that state machine version 2 adds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct JournalState {
-    /// The event sequence number at which journaling started. The shard has had a consumer ever since, so
-    /// every later event was written to the journal.
+    /// The shard's latest event sequence number when journaling started. Events are journaled only while the
+    /// shard has a consumer. It has had one ever since, so the journal received every later event.
     pub(crate) start_sequence: u64,
-    /// How often each consumer's cursor was moved by a replay.
+    /// The number of replays for each consumer. A replay resets the consumer's cursor to deliver events
+    /// again.
     pub(crate) replay_counts: BTreeMap<ConsumerName, u32>,
 }
 
@@ -131,7 +131,8 @@ impl Outbox {
         state_hash.replace(old_digest, self.journal.digest());
     }
 
-    /// Drops the pages of state machine version 1. Every replica has already handed their events to its journal.
+    /// Drops the pages left from state machine version 1. Each replica has already passed their events to its
+    /// journal, so no event is lost.
     pub(crate) fn drop_pages(&mut self, state_hash: &mut DigestSum) {
         while !self.pages.is_empty() {
             self.drop_oldest_page(state_hash);

@@ -1,4 +1,5 @@
-//! A page of records: the unit of copy-on-write.
+//! A fixed-size page of records. Snapshots share pages with the live state, and a shared page is copied when
+//! one of its records changes.
 
 use super::StorageSlot;
 

@@ -1,5 +1,5 @@
-//! A two-level list of pages. It grows incrementally, and a snapshot costs one pointer per group of pages.
-//! Groups are copy-on-write, like the pages themselves.
+//! A list of pages, stored in fixed-size groups. Pages and groups are both copy-on-write, so taking a
+//! snapshot (a clone) copies only one pointer per group.
 
 use std::collections::VecDeque;
 
@@ -23,7 +23,7 @@ struct PageGroup<T> {
     pages: [Option<Arc<Page<T>>>; GROUP_LEN],
 }
 
-// Not derived, because that would require `T: Default` and `T: Clone`.
+// `Default` and `Clone` are not derived, because that would require `T: Default` and `T: Clone`.
 impl<T> Default for PageDirectory<T> {
     fn default() -> PageDirectory<T> {
         PageDirectory { groups: VecDeque::new(), head_offset: 0, len: 0 }
@@ -61,7 +61,7 @@ impl<T> PageDirectory<T> {
         self.len += 1;
     }
 
-    /// Replaces an existing page with `page`, which may be shared.
+    /// Replaces page `number`, which must exist. Other directories may hold the same `page`.
     pub(crate) fn replace(&mut self, number: usize, page: Arc<Page<T>>) {
         let index = number + self.head_offset;
         Arc::make_mut(&mut self.groups[index / GROUP_LEN]).pages[index % GROUP_LEN] = Some(page);

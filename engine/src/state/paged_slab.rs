@@ -1,4 +1,4 @@
-//! Record storage in fixed-size copy-on-write pages. A snapshot costs one pointer per few thousand records.
+//! Stores records in fixed-size copy-on-write pages. A snapshot shares the pages instead of copying them.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use super::StorageSlot;
 use super::page::{PAGE_LEN, Page, page_and_offset};
 use super::page_directory::PageDirectory;
 
-/// A slab of records, each with a stable index: its slot. Free slots are reused lowest page first.
+/// A slab that gives each record a stable index, called its slot. Free slots in lower pages are reused first.
 pub(crate) struct PagedSlab<T> {
     pages: PageDirectory<T>,
     pages_with_vacancy: BTreeSet<usize>,
@@ -58,7 +58,7 @@ impl<T: Clone> PagedSlab<T> {
         record.expect("a referenced slot is occupied")
     }
 
-    /// Stores `value` in a free slot. Cost: O(1), plus one page copy if a snapshot shares it.
+    /// Stores `value` in a free slot in O(1). Copies the slot's page if a snapshot shares that page.
     pub(crate) fn insert(&mut self, value: T) -> StorageSlot {
         let number = self.find_or_add_vacant_page();
         let page = self.pages.get_mut(number).expect("the page exists");
@@ -71,8 +71,8 @@ impl<T: Clone> PagedSlab<T> {
         slot_of(number, offset)
     }
 
-    /// Stores `value` in a slot above all that were ever used, so that slot order is insertion order. A slab
-    /// must use either this method or [`PagedSlab::insert`], never both.
+    /// Stores `value` after the highest slot ever used, so that slot order is insertion order. A slab must
+    /// use either this method or [`PagedSlab::insert`], never both.
     pub(crate) fn append(&mut self, value: T) -> StorageSlot {
         let (number, offset) = page_and_offset(self.next_append_slot);
         if number == self.pages.len() {
@@ -103,7 +103,7 @@ impl<T: Clone> PagedSlab<T> {
         record
     }
 
-    /// Takes a snapshot that can be sent to another thread. Cost: one pointer per page group.
+    /// Takes a snapshot that can be sent to another thread. It copies one pointer per 64 pages.
     pub(crate) fn snapshot(&self) -> SlabSnapshot<T> {
         SlabSnapshot { pages: self.pages.clone() }
     }
@@ -122,7 +122,7 @@ fn slot_of(page: usize, offset: usize) -> StorageSlot {
     StorageSlot::try_from(page * PAGE_LEN + offset).expect("fewer than 2^32 records fit in memory")
 }
 
-/// An immutable point-in-time view of pages.
+/// An immutable point-in-time view of a [`PagedSlab`].
 pub(crate) struct SlabSnapshot<T> {
     pub(crate) pages: PageDirectory<T>,
 }
@@ -187,8 +187,9 @@ impl<T> SlabSnapshot<T> {
     }
 }
 
-/// The ranks of the occupied slots of a [`SlabSnapshot`]. Stores each page's first rank and occupancy mask.
+/// Maps each occupied slot of a [`SlabSnapshot`] to the number of occupied slots before it.
 pub(crate) struct SlotRanks {
+    /// For each page, the number of records in earlier pages and a bit mask of its occupied slots.
     starts: Vec<(u32, u32)>,
 }
 

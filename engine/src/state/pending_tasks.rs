@@ -1,5 +1,5 @@
-//! Index of the open payment sagas (a reservation's payment attempts) and refunds. Open means that they still
-//! need a task (a call to the payment provider). It is derived from the records and is not part of snapshots.
+//! Index of the payments, refunds and orders that still need a call to the payment provider. Such a record is
+//! called open. The index is derived from the shard's records and is not part of snapshots.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -13,10 +13,11 @@ pub(crate) struct PendingTaskIndex {
     sagas: BTreeSet<ReservationId>,
     /// The [`StorageSlot`]s of the open refunds, by reservation. A refund can outlive its reservation.
     refunds: BTreeMap<ReservationId, BTreeSet<StorageSlot>>,
-    /// The orders whose payment must be read from the provider. They can outlive their reservation too.
+    /// The orders whose payment must be read from the provider, by reservation. An order can outlive its
+    /// reservation too.
     syncs: BTreeMap<ReservationId, BTreeSet<StorageSlot>>,
-    /// When to stop polling each succeeded refund, which could still fail at the buyer's bank. Entries may be
-    /// stale, so callers must check the record.
+    /// When to stop polling each succeeded refund. Such a refund is polled because it can still fail at the
+    /// buyer's bank. Entries may be stale, so callers must check the refund itself.
     refund_poll_expiries: BTreeSet<(UnixMillis, ReservationId)>,
     /// Reservations that changed since the last [`PendingTaskIndex::take_changed`].
     changed_reservations: BTreeSet<ReservationId>,
@@ -47,7 +48,7 @@ impl PendingTaskIndex {
         self.syncs.get(&reservation).into_iter().flatten().copied()
     }
 
-    /// Records that polling of a succeeded refund of `reservation` ends at `expires_at`.
+    /// Records when to stop polling a succeeded refund that belongs to `reservation`.
     pub(crate) fn add_refund_poll_expiry(&mut self, reservation: ReservationId, expires_at: UnixMillis) {
         self.refund_poll_expiries.insert((expires_at, reservation));
     }
@@ -56,7 +57,8 @@ impl PendingTaskIndex {
         self.refund_poll_expiries.iter().map(|&(expires_at, _)| expires_at)
     }
 
-    /// Removes the earliest expiry due by `now`, marks its reservation as changed, and returns it.
+    /// Removes the earliest refund poll expiry that is due by `now`. Marks its reservation as changed and
+    /// returns the reservation's id.
     pub(crate) fn pop_expired(&mut self, now: UnixMillis) -> Option<ReservationId> {
         self.refund_poll_expiries.first().filter(|(expires_at, _)| *expires_at <= now)?;
         let (_, reservation) = self.refund_poll_expiries.pop_first()?;
@@ -68,7 +70,7 @@ impl PendingTaskIndex {
         self.refunds.get(&reservation).into_iter().flatten().copied()
     }
 
-    /// Iterates over the reservations after `after` that have a pending task, in id order.
+    /// Iterates in id order over the reservations that need a provider call, starting after the id `after`.
     pub(crate) fn open_reservations(
         &self,
         after: Option<ReservationId>,

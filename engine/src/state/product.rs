@@ -1,4 +1,4 @@
-//! Product records, addressed by [`StorageSlot`], with their indexes and the timers that open and close sales.
+//! A shard's product records, their indexes, and the timers that open and close sales.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,16 +27,17 @@ pub(crate) struct Product {
     /// Whether the shard took the product off sale after an invariant violation.
     pub(crate) frozen: bool,
     pub(crate) archived: bool,
-    /// When the product was archived, or when state machine version 2 was activated if that was
-    /// later.
+    /// When the product was archived. State machine version 1 does not record this, so a product that was
+    /// archived under it gets the time of the upgrade to version 2.
     pub(crate) archived_at: Option<UnixMillis>,
-    /// The local number of the product's group (the products whose ids share the part before the first dot).
+    /// This shard's number for the product's group. A group is all products whose ids are equal up to the
+    /// first dot.
     pub(crate) group: u32,
     /// The keyed hash of the id.
     pub(crate) id_hash: u64,
     /// The cached digest of the id, sale terms and details, which rarely change.
     pub(crate) catalog_digest: u64,
-    /// Set if the stock is split across shards. A lane is one shard's share. Boxed because it is rare.
+    /// This shard's share of the stock, if the stock is split across shards. Boxed because that is rare.
     pub(crate) lane: Option<Box<Lane>>,
     pub(crate) tracking: ChangeTracking,
 }
@@ -44,14 +45,14 @@ pub(crate) struct Product {
 /// Change tracking for a product. Not replicated.
 #[derive(Clone, Default)]
 pub(crate) struct ChangeTracking {
-    /// The product's current contribution to the state hash, or 0 before the first
+    /// The product's current contribution to the state hash that replicas compare. It is 0 before the first
     /// [`Products::flush_digests`].
     flushed_digest: u64,
     /// Whether the product changed since the last [`Products::flush_digests`].
     is_dirty: bool,
     /// Whether the product changed since the last [`Products::take_changed`].
     is_unreported: bool,
-    /// Whether the product's group has or had a queue, a draw (lottery) or a waitlist. If not, reservations
+    /// Whether the product's group has or had a queue, a lottery draw or a waitlist. If not, reservations
     /// skip the checks for those features.
     pub(crate) has_waiting_lists: bool,
 }
@@ -95,7 +96,8 @@ impl Product {
         self.revision += 1;
     }
 
-    /// Replaces the stock counters. Keeps the version, which [`Products::mark_changed_mut`] has already incremented.
+    /// Replaces the stock counters. Keeps the stock version, because [`Products::mark_changed_mut`] has
+    /// already incremented it.
     pub(crate) fn set_stock(&mut self, stock: Stock) {
         if let Some(lane) = &mut self.lane
             && stock.available > self.stock.available
@@ -147,7 +149,7 @@ impl Product {
         }
     }
 
-    /// Like [`Product::view`], but in lane 0 it includes the other lanes as they were last reported.
+    /// Like [`Product::view`], but lane 0 adds the stock counts that the other lanes last reported to it.
     pub(crate) fn view_across_lanes(&self, now: UnixMillis) -> ProductView {
         whole_product_view(self.view(now), self.lane.iter().flat_map(|lane| &lane.usage_reports).copied())
     }
@@ -193,10 +195,11 @@ pub(crate) struct Products {
     dirty_slots: Vec<StorageSlot>,
     /// The products that changed since the last [`Products::take_changed`].
     unreported_slots: Vec<StorageSlot>,
-    /// The groups that have or had a queue, draw or waitlist.
+    /// The groups that have or had a queue, a lottery draw or a waitlist.
     groups_with_waiting_lists: BTreeSet<u32>,
     groups_with_lanes: BTreeSet<u32>,
-    /// The changed products of `groups_with_waiting_lists`. Their queue, draw or waitlist must be checked for new work.
+    /// The changed products of `groups_with_waiting_lists`. A change may let waiting buyers proceed, so their
+    /// queue, lottery draw or waitlist must be checked again.
     waiting_list_recheck_slots: Vec<StorageSlot>,
     /// The product that changed last. During a flash sale, most lookups are for this product.
     last_changed: Option<StorageSlot>,
@@ -245,7 +248,7 @@ impl Products {
         product
     }
 
-    /// Returns a product for a change that clients do not see, so that it keeps its stock version.
+    /// Returns a product for a change that clients cannot see. Does not increment the stock version.
     pub(crate) fn mark_dirty_mut(&mut self, slot: StorageSlot) -> &mut Product {
         let product = self.pages.at_mut(slot);
         if !std::mem::replace(&mut product.tracking.is_dirty, true) {
@@ -285,8 +288,9 @@ impl Products {
         slot
     }
 
-    /// Watches the group of the product in `slot`. [`Products::pop_waiting_list_recheck`] then returns each of the group's
-    /// products once, and again after every change to it.
+    /// Marks the group of the product in `slot` as having waiting lists.
+    /// [`Products::pop_waiting_list_recheck`] then returns each product of the group once, and again whenever
+    /// that product changes.
     pub(crate) fn enable_waiting_list_checks(&mut self, slot: StorageSlot) {
         if self.groups_with_waiting_lists.insert(self.at(slot).group) {
             for member in self.same_group_slots(slot) {
@@ -412,8 +416,8 @@ impl Products {
         self.pages.snapshot()
     }
 
-    /// Returns the number of the group `name`. If the group is new, creates it with the next product to be
-    /// added as its oldest.
+    /// Returns the number of the group `name`, creating the group if needed. A new group records the next
+    /// free slot as its oldest product, so the caller must insert that product next.
     fn find_or_add_group(&mut self, name: &str) -> u32 {
         if let Some(&(group, _)) = self.groups.get(name) {
             return group;

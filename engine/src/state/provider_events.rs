@@ -57,7 +57,8 @@ impl RecentEventHashes {
     }
 }
 
-/// Returns the digest of an account's cursor: the time up to which its events have been handled.
+/// Returns the state hash contribution of a payment provider account's event cursor. The cursor is the time
+/// up to which the account's events have been handled.
 pub(crate) fn digest_of_cursor(account: &AccountName, cursor: UnixMillis) -> u64 {
     DigestMixer::new(DigestKind::ProviderCursor).mix_text(Some(account)).mix_u64(cursor.0).finish()
 }

@@ -1,4 +1,4 @@
-//! A FIFO queue in copy-on-write pages.
+//! A FIFO queue stored in copy-on-write pages, which snapshots share.
 
 use super::StorageSlot;
 use super::page::{self, PAGE_LEN, Page};
@@ -24,7 +24,7 @@ impl<T: Clone> PagedQueue<T> {
         self.len
     }
 
-    /// Appends a record. Cost: O(1), plus one page copy if a snapshot shares it.
+    /// Appends a record in O(1). If a snapshot shares the last page, that page is copied first.
     pub(crate) fn push(&mut self, value: T) -> StorageSlot {
         let slot = self.first_slot.wrapping_add(self.len);
         let (page, offset) = self.locate(slot);

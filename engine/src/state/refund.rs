@@ -32,8 +32,8 @@ pub(crate) enum RefundOrigin {
     /// An operator requested a fixed amount.
     #[default]
     FixedAmount,
-    /// An operator requested the remaining amount, and the field is that amount at the time of the request.
-    /// The refund is reduced if less remains at the provider.
+    /// An operator requested all that was left to refund. The field is that amount at the time of the
+    /// request. The refund is reduced if the provider reports that less is left.
     Remainder(u64),
     /// The refund was made directly at the provider, for example in its dashboard.
     AtProvider,
@@ -69,7 +69,8 @@ pub(crate) struct Refund {
     pub(crate) amount: u64,
     pub(crate) order: StorageSlot,
     pub(crate) wants_restock: bool,
-    /// `None` for a refund that the shop made itself, which is complete when it is recorded.
+    /// `None` if the merchant refunded the money itself and only recorded it here. Such a refund is complete
+    /// at once.
     pub(crate) provider: Option<Box<ProviderRefund>>,
 }
 

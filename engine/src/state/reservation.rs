@@ -1,5 +1,5 @@
-//! Reservation records, addressed by [`StorageSlot`], and their index by id. A reservation is live while it is held
-//! or being paid. It is final once paid, expired or cancelled, and is then retained for at least a day.
+//! Reservation records and their index by id. A reservation is live while it is held or being paid. It is
+//! final once it is paid, expired or cancelled, and is then retained for at least a day.
 
 use std::borrow::Cow;
 
@@ -16,17 +16,18 @@ use crate::types::{BuyerId, Currency, DurationMillis, Money, OrderId, ProductId,
 #[derive(Clone)]
 pub(crate) struct Reservation {
     pub(crate) id: ReservationId,
-    /// While the reservation is live: the sequence number of its creation event, which orders reservations
-    /// created at the same time. Once it is final: the time at which it will be purged.
+    /// For a live reservation, this is the sequence number of its creation event, which orders reservations
+    /// created at the same time. For a final reservation, this is the time at which it will be purged.
     pub(crate) sequence_or_purge_time: u64,
     pub(crate) created_at: UnixMillis,
-    /// The total price including added charges such as shipping, in minor units.
+    /// The total price including added charges such as shipping, in the currency's smallest unit.
     pub(crate) amount: u64,
     pub(crate) annotations: Annotations,
     pub(crate) product: StorageSlot,
     pub(crate) buyer: StorageSlot,
     pub(crate) quantity: u32,
-    /// The resulting order, or `NO_SLOT`. Derived from the order, which stores the reservation's id.
+    /// The resulting order, or `NO_SLOT`. This link can be rebuilt, because the order stores the
+    /// reservation's id.
     pub(crate) order: StorageSlot,
     /// The hold duration in milliseconds, at most 14 days.
     pub(crate) hold_ms: u32,
@@ -39,19 +40,20 @@ impl Reservation {
         self.created_at.after(DurationMillis(u64::from(self.hold_ms)))
     }
 
-    /// Returns the deadline for confirming a payment that the shop collects, regardless of when the payment
-    /// started.
+    /// Returns the deadline for the merchant to confirm a payment that the merchant collects itself. The
+    /// deadline does not depend on when the payment started.
     pub(crate) fn confirm_by(&self) -> UnixMillis {
         self.expires_at().after(EXTERNAL_PAYMENT_GRACE)
     }
 
-    /// Returns the time at which the units are released even if a provider payment is still in progress.
+    /// Returns the time at which the reserved units are released, even if the payment provider is still
+    /// processing the payment.
     pub(crate) fn release_by(&self) -> UnixMillis {
         self.expires_at().after(PROVIDER_PAYMENT_GRACE)
     }
 
-    /// Returns a view with the given `status` and `payment`, which may be past values when a response is
-    /// replayed. `order` is shown only if `status` is `Paid`.
+    /// Returns a view with the given `status` and `payment`. These may be past values, when the response to a
+    /// retried request is rebuilt. `order` is shown only if `status` is `Paid`.
     pub(crate) fn view(
         &self,
         product: &ProductId,

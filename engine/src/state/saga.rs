@@ -1,8 +1,9 @@
 //! Saga records. A saga holds a reservation's attempts to pay through the payment provider (Stripe).
 //!
-//! A saga refers to other records by id, so snapshots encode it unchanged. An attempt is open while it needs
-//! calls to the provider. A compensating refund returns money that was captured without a valid order.
-//! `release_by` is the deadline at which the reservation's units are released regardless of the payment.
+//! A saga refers to other records by id, so it can be written to a snapshot as it is.
+//!
+//! Throughout this file, `release_by` is the deadline at which the reservation's units are released
+//! regardless of the payment.
 
 use bincode::{Decode, Encode};
 
@@ -45,10 +46,11 @@ pub(crate) enum PaymentStage {
     Cancelling,
     /// The card was declined. The intent is being cancelled in the background.
     Declined,
-    /// The attempt holds no units, but its intent still has to be cancelled. This follows a timeout, a failed
-    /// capture, or an authorization that arrived after the attempt was abandoned.
+    /// The attempt no longer keeps any units reserved, but its intent still has to be cancelled. This follows
+    /// a timeout, a failed capture, or an authorization that arrived after the attempt was abandoned.
     Unsettled,
-    /// A compensating refund is in progress. The attempt can no longer succeed.
+    /// Money was captured without a valid order, and a compensating refund is returning it. The attempt can
+    /// no longer succeed.
     Compensating,
     /// Nothing is authorized, and any captured amount was refunded.
     Closed,
@@ -68,8 +70,8 @@ pub(crate) struct PaymentAttempt {
     /// The time just before the first request to the provider.
     pub(crate) started_at: Option<UnixMillis>,
     /// When the current step (the payment or a compensating refund) began. No request for the step can have
-    /// reached the provider earlier. When a compensating refund succeeds, this time is reset and marks the
-    /// start of the refund's polling period.
+    /// reached the provider earlier. Once a compensating refund succeeds, this is the time of that success,
+    /// from which [`REFUND_RECHECK_PERIOD`] counts.
     pub(crate) step_started_at: UnixMillis,
     pub(crate) stage: PaymentStage,
     pub(crate) intent: Option<IntentId>,
@@ -80,11 +82,12 @@ pub(crate) struct PaymentAttempt {
     pub(crate) event_counter: ProviderEventCounter,
 }
 
-/// The parts of a payment attempt that were added in state machine version 2. They are not set under
-/// version 1.
+/// The fields of a payment attempt that were added in version 2 of the shard's state machine. Under version
+/// 1, they are all `None`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct AttemptTerms {
-    /// The total to charge. The reservation's total can change while this attempt is still being cancelled.
+    /// The total to charge. The attempt keeps its own copy, because the reservation's total can change while
+    /// this attempt is still being cancelled.
     pub(crate) amount: Option<u64>,
     /// The time allowed for the authorization, if not [`PAYMENT_WINDOW`]. It is set when the attempt starts.
     pub(crate) authorization_window: Option<DurationMillis>,
@@ -136,9 +139,9 @@ impl PaymentAttempt {
         matches!(self.stage, Queued | Started | Created | Processing | RequiresAction(_))
     }
 
-    /// Returns the time until which the attempt is open, or `None` if it needs no calls. Unfinished work has
-    /// no end time (`NEVER`). A succeeded refund is polled for a limited period, because it can still fail at
-    /// the buyer's bank.
+    /// Returns the time until which the attempt is open, meaning that it needs calls to the provider. Returns
+    /// `None` if it needs no calls, and `NEVER` if it has unfinished work. A succeeded refund is polled for a
+    /// limited period, because it can still fail at the buyer's bank.
     pub(crate) fn open_until(&self) -> Option<UnixMillis> {
         match self.stage {
             PaymentStage::Captured => None,
@@ -163,9 +166,9 @@ impl PaymentAttempt {
         self.started_at.map_or(release_by, |started_at| started_at.after(window).min(release_by))
     }
 
-    /// Returns when the attempt is abandoned if no result arrives. If the intent may have been authorized
-    /// unnoticed, the leader gets some time after `pay_by` to check. State machine version 1 has no such grace
-    /// period.
+    /// Returns when the attempt is abandoned if no result arrives. The intent may have been authorized
+    /// without this shard knowing, so the leader gets a grace period after `pay_by` to ask the provider.
+    /// State machine version 1 has no such grace period.
     fn times_out_at(&self, release_by: UnixMillis) -> UnixMillis {
         let pay_by = self.pay_by(release_by);
         let has_grace = self.terms.authorization_window.is_some() && self.intent.is_some();
@@ -261,21 +264,22 @@ impl Saga {
         Some(self.attempts.last()?.view(self.last_attempt_number(), release_by, is_paying))
     }
 
-    /// Returns a view of the last attempt with the status fixed at `Declined`. A replayed response then stays
-    /// the same, even if the attempt has since moved to another stage.
+    /// Returns a view of the last attempt with the status fixed at `Declined`. A retried request then gets
+    /// the same response, even if the attempt has since moved to another stage.
     pub(crate) fn view_after_failure(&self, release_by: UnixMillis) -> Option<PaymentView> {
         let view = self.view(release_by, ReservationStatus::Held)?;
         Some(PaymentView { status: PaymentStatus::Declined, ..view })
     }
 
-    /// Returns a view of an attempt as it was when requested. Its amount was then the reservation's total.
+    /// Returns a view of an attempt as it was when requested. The amount is omitted, because at that time it
+    /// equalled the reservation's total.
     pub(crate) fn initial_view(attempt: u8, release_by: UnixMillis) -> PaymentView {
         let (status, amount) = (PaymentStatus::Queued, Extension(None));
         PaymentView { status, attempt, amount, pay_by: release_by, next_action: None, error: None }
     }
 
-    /// Returns whether the buyer may start another attempt. Failures that the buyer did not cause count only
-    /// towards the hard limit.
+    /// Returns whether the buyer may start another attempt. Failures that the buyer did not cause count
+    /// towards [`PAYMENT_ATTEMPTS_HARD_MAX`], but not towards the lower [`PAYMENT_ATTEMPTS_MAX`].
     pub(crate) fn has_attempts_left(&self) -> bool {
         let counted_attempts = self
             .attempts

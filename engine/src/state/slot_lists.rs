@@ -16,7 +16,8 @@ impl Default for Link {
     }
 }
 
-/// Lists with O(1) updates. A list's owner stores its first slot, or [`NO_SLOT`] if it is empty.
+/// A set of lists with O(1) updates. For each list, the caller stores the first slot ([`NO_SLOT`] if the list
+/// is empty) and passes it as `first`.
 #[derive(Default)]
 pub(crate) struct SlotLists {
     links: ChunkedVec<Link>,
@@ -75,7 +76,7 @@ impl SlotLists {
         std::iter::successors(last, move |&slot| (slot != first).then(|| self.link(slot).previous))
     }
 
-    /// Frees the chunks of the link array in which no slot is in a list.
+    /// Frees each chunk of `links` whose slots are all outside any list.
     pub(crate) fn release_unused(&mut self) {
         self.links.release_unused(|link| link.next == NO_SLOT);
     }

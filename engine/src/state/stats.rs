@@ -1,5 +1,5 @@
-//! Sales statistics per product, indexed by the product's [`StorageSlot`] (record index). The statistics are updated
-//! whenever a reservation or order changes, and are not part of snapshots or the state hash.
+//! Sales statistics for each product. They are updated whenever a reservation or order changes. They are not
+//! part of snapshots, or of the state hash that replicas compare.
 
 use super::StorageSlot;
 use super::order::Order;
@@ -48,7 +48,7 @@ impl StatsByProduct {
         }
     }
 
-    /// Adds the orders of an archive file of `product`.
+    /// Adds the totals of a file of archived orders to the statistics of `product`.
     pub(crate) fn add_archive_file(
         &mut self,
         product: StorageSlot,

@@ -1,4 +1,4 @@
-//! Moves units between available, held and sold. Each move checks the stock invariant first and preserves it.
+//! Moves a product's units between its available, held and sold counters, which must add up to its total.
 
 use super::InvariantViolation;
 use crate::types::Stock;
@@ -18,7 +18,7 @@ pub(crate) fn check_invariant(stock: &Stock) -> Result<(), InvariantViolation> {
     if sum == Some(stock.total) && stock.total <= STOCK_MAX { Ok(()) } else { Err(InvariantViolation) }
 }
 
-/// Moves `units` from one pool to another.
+/// Moves `units` from one counter to another.
 ///
 /// # Errors
 /// Returns [`InvariantViolation`] without changing anything if the counters do not add up or `from` has too

@@ -1,9 +1,9 @@
-//! Reservation timers, keyed by the reservation's [`StorageSlot`] (record index). A reservation has at most one
-//! timer.
+//! Reservation timers, keyed by [`StorageSlot`] (record index). A reservation has at most one timer.
 //!
-//! While a reservation is held or being paid, its timer is the hold or payment deadline. Once the reservation
-//! has ended, its record is retained for a fixed period and then purged. The clock is monotonic, so retained
-//! reservations are purged in insertion order and a list is enough.
+//! While a reservation is held or being paid, its timer fires at the hold or payment deadline. Once the
+//! reservation has ended, its record is retained for a fixed period and then purged. The shard's clock never
+//! goes back, so records are purged in the order in which they were retained, and a FIFO list is enough for
+//! them.
 
 use std::collections::BTreeMap;
 

@@ -1,10 +1,11 @@
-//! A buyer's usage per product: units that count against limits, and live (held or paying) reservations.
+//! Tracks, per product, how many units count against a buyer's purchase limits, and which of the buyer's
+//! reservations are live (awaiting or undergoing payment).
 
 use std::collections::BTreeMap;
 
 use super::{NO_SLOT, StorageSlot};
 
-/// Identifies a product by its group (its set of variants) and its record index. Sorts by group first.
+/// Identifies a product by its product group (a set of variants) and its storage index. Sorts by group first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct UsageKey {
     pub(crate) group: u32,
@@ -15,7 +16,7 @@ pub(crate) struct UsageKey {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ProductUsage {
     pub(crate) key: UsageKey,
-    /// Units in live reservations and in orders whose units did not go back on sale.
+    /// The units in live reservations and in orders, except units that were put back on sale.
     pub(crate) units: u32,
     /// The head of the list of the buyer's live reservations of this product.
     pub(crate) live_reservations_head: StorageSlot,
@@ -25,8 +26,8 @@ pub(crate) struct ProductUsage {
 /// tree.
 const LINEAR_SEARCH_MAX: usize = 8;
 
-/// A buyer's usage of all products. Most buyers have one or two entries, but a buyer with very many must not
-/// slow down the shard.
+/// A buyer's usage of all products. Most buyers have one or two entries, so small sizes are stored compactly.
+/// Large sizes use a tree, so that a buyer with very many entries cannot slow down the shard.
 #[derive(Default)]
 pub(crate) enum BuyerUsage {
     #[default]

@@ -1,5 +1,6 @@
-//! The waiting entries of one queue, waitlist or lottery, in serving order. They are stored in sorted chunks,
-//! so an update shifts the entries of at most one chunk, and an entry's position is a sum of chunk lengths.
+//! The buyers who wait in one queue, waitlist or lottery, in serving order. They are stored in sorted chunks,
+//! so an update shifts at most one chunk's elements, and a buyer's position is found by summing chunk
+//! lengths.
 
 use std::ops::Range;
 
@@ -19,8 +20,8 @@ pub(crate) struct Waiter {
 pub(crate) struct SortedWaiters {
     /// No chunk is empty.
     chunks: Vec<Chunk>,
-    /// The length of each chunk. A dense array, because every request for a buyer's position sums a part of
-    /// it.
+    /// The length of each chunk. The lengths are kept in their own array for speed, because every lookup of a
+    /// buyer's position sums a range of them.
     chunk_lens: Vec<u32>,
     len: u32,
     total_units: u64,
@@ -93,14 +94,14 @@ impl SortedWaiters {
         self.total_units += u64::from(waiter.quantity);
         let index = self.chunk_index(waiter.key).min(self.chunks.len().saturating_sub(1));
         let has_room = |chunk: &&mut Chunk| chunk.waiters.len() < CHUNK_LEN_MAX || waiter.key < chunk.max_key;
-        // Appending starts a new chunk instead of splitting the last, so that arrivals in order fill each
-        // chunk.
+        // If the last chunk is full, appending starts a new chunk instead of splitting it. Waiters that
+        // arrive in key order therefore fill each chunk completely.
         let is_last = index + 1 >= self.chunks.len();
         let Some(chunk) = self.chunks.get_mut(index).filter(|chunk| has_room(chunk) || !is_last) else {
             return self.replace_chunks(self.chunks.len()..self.chunks.len(), [vec![waiter]]);
         };
         if chunk.waiters.len() == chunk.waiters.capacity() {
-            // Doubling would waste up to half of the memory.
+            // Grow in small steps, because `Vec`'s doubling would waste up to half of the memory.
             chunk.waiters.reserve_exact(chunk.waiters.len().clamp(4, CHUNK_LEN_MAX / 8));
         }
         chunk.waiters.insert(chunk.count_before(waiter.key), waiter);
@@ -133,7 +134,7 @@ impl SortedWaiters {
         self.merge_with_next(index.saturating_sub(1));
     }
 
-    /// Merges small neighbours, so that removals cannot leave one chunk per waiter.
+    /// Merges the chunk at `index` with the next if both are small, so that removals leave no tiny chunks.
     fn merge_with_next(&mut self, index: usize) {
         if let Some([chunk, next]) = self.chunks.get(index..index + 2)
             && chunk.waiters.len() + next.waiters.len() <= CHUNK_LEN_MAX / 2
@@ -149,7 +150,7 @@ impl SortedWaiters {
         self.chunks.splice(chunks, replacements.map(Chunk::new));
     }
 
-    /// Returns the first chunk that could contain `key`, or the number of chunks.
+    /// Returns the index of the first chunk that could contain `key`, or the number of chunks if none could.
     fn chunk_index(&self, key: u64) -> usize {
         self.chunks.partition_point(|chunk| chunk.max_key < key)
     }

@@ -1,8 +1,8 @@
-//! The records of queues, waitlists and draws (lotteries): one [`WaitingList`] for each, and one [`WaitingListEntry`] per buyer
-//! in a list. Snapshots store both types without conversion. They refer to products by `StorageSlot` (storage
-//! index), which is the same on every replica because products are never removed.
+//! The stored state of queues (waiting rooms), waitlists and lottery draws. Each of them is one
+//! [`WaitingList`], with one [`WaitingListEntry`] per buyer.
 //!
-//! A queue's *slots* are unrelated to `StorageSlot`: they are its `max_active` simultaneous admissions.
+//! Snapshots store both types without conversion. Both refer to a product by its `StorageSlot` (storage
+//! index). That index is the same on every replica, because products are never removed.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,8 @@ use crate::types::{BuyerId, DurationMillis, GroupId, ReservationId, UnixMillis};
 #[derive(Clone, Encode, Decode)]
 pub(crate) struct WaitingList {
     pub(crate) id: WaitingListId,
-    /// A waitlist's product, or any product of a queue's or a draw's group.
+    /// For a waitlist, its product. A queue or a draw covers a product group, and stores any product of that
+    /// group.
     pub(crate) product: StorageSlot,
     /// The number of entries ever added.
     pub(crate) next_entry_number: u32,
@@ -30,7 +31,7 @@ pub(crate) enum WaitingListKind {
     Queue(Box<QueueRecord>),
     Waitlist,
     Draw(Box<DrawRecord>),
-    /// A list that is no longer visible. Its entries are deleted over several batches.
+    /// A list that is no longer visible. Its entries are deleted gradually, over several command batches.
     Dropped,
 }
 
@@ -53,22 +54,25 @@ pub(crate) struct QueueRecord {
     pub(crate) group: GroupId,
     pub(crate) settings: QueueSettings,
     pub(crate) shuffle_seed: Option<[u8; 16]>,
-    /// Whether the opening time was reached. Setting this flag is a scheduled step of its own, so that the
-    /// leader notices the opening.
+    /// Whether the queue has opened. A scheduled step sets this flag at the opening time, so that the leader
+    /// notices the opening.
     pub(crate) has_opened: bool,
-    /// The earliest time of the next admission under the rate limit, in microseconds.
+    /// The earliest time, in microseconds, at which the queue's rate limit allows admitting the next buyer.
     pub(crate) next_admission_us: u64,
-    /// When the group sold out or ended, or when the last buyer joined after that.
+    /// When the product group sold out or its sale ended. If a buyer joins after that, this becomes the time
+    /// of the join.
     pub(crate) finished_at: Option<UnixMillis>,
     pub(crate) admission_slots: AdmissionSlotUsage,
     pub(crate) admitted_total: u64,
-    /// The number of admissions that ended without a hold or an order although units were free.
+    /// The number of admitted buyers whose turn ended without a reservation or an order, although units were
+    /// free.
     pub(crate) no_show_total: u64,
 }
 
-/// Counts the slots in use, and measures how long a buyer keeps a slot: the total time in use divided by the
-/// number of releases. Unlike a mean over released slots, this is not misled by the fast buyers finishing
-/// first.
+/// Tracks a queue's admission slots. The queue has `max_active` slots, and an admitted buyer occupies one.
+///
+/// The mean time in a slot is the total busy time of all slots divided by the number of releases. A mean over
+/// released slots alone would be too low, because fast buyers finish first.
 #[derive(Clone, Copy, Default, Encode, Decode)]
 pub(crate) struct AdmissionSlotUsage {
     pub(crate) active: u32,
@@ -87,14 +91,15 @@ impl AdmissionSlotUsage {
         (self.busy_ms, self.updated_at) = (self.busy_ms_at(now), now);
         self.active = self.active.saturating_sub(1);
         self.releases = self.releases.saturating_add(1);
-        // Halving gives recent admissions more weight. Unused admissions expire in waves, so the window spans
-        // several waves.
+        // Halve both totals to give recent admissions more weight. Unused admissions expire in waves of up to
+        // `max_active`, so halve only after several waves.
         if self.releases >= 8 * u64::from(max_active.max(32)) {
             (self.busy_ms, self.releases) = (self.busy_ms / 2, self.releases / 2);
         }
     }
 
-    /// Returns the mean time for which a buyer keeps a slot, capped at `admission`.
+    /// Returns the mean time for which a buyer keeps a slot, capped at `admission` (the time that a buyer is
+    /// allowed).
     pub(crate) fn mean_occupancy_time(&self, now: UnixMillis, admission: DurationMillis) -> DurationMillis {
         self.busy_ms_at(now).checked_div(self.releases).map_or(admission, DurationMillis).min(admission)
     }
@@ -109,10 +114,10 @@ pub(crate) struct DrawRecord {
     pub(crate) group: GroupId,
     pub(crate) settings: DrawSettings,
     pub(crate) progress: DrawProgress,
-    /// Whether the group is in draw mode. Otherwise the draw is over and is kept so that its result can be
-    /// verified.
+    /// Whether the product group is still sold through this draw. Otherwise the draw is over and is kept so
+    /// that its result can be verified.
     pub(crate) is_current_mode: bool,
-    /// For each product, the units available when entries closed, and those not yet won.
+    /// For each product: (units available when the draw closed to new entries, units not yet won).
     pub(crate) stock: BTreeMap<StorageSlot, (u64, u64)>,
     pub(crate) done_at: Option<UnixMillis>,
 }
@@ -121,14 +126,14 @@ pub(crate) struct DrawRecord {
 /// entry's number, which makes keys unique.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PriorityTier {
-    /// Joined a queue before the opening and is not shuffled yet, or was admitted by an operator. Draw
-    /// entries also use this tier, so that their key is their number.
+    /// Joined a queue before it opened and is not shuffled yet, or was admitted by an operator. Draw entries
+    /// also use this tier. Its bits are zero, so a draw entry's sort key equals its number.
     Early,
     /// Joined a queue before the opening and was shuffled. The key has 30 random bits above the number.
     Shuffled,
     /// Joined a queue after the opening.
     AfterOpening,
-    /// Joined a waitlist without a place in a queue.
+    /// Joined a waitlist, with no earlier queue position to carry over.
     Last,
 }
 
@@ -149,11 +154,13 @@ pub(crate) struct WaitingListEntry {
     /// The entry's order in its list. See [`PriorityTier`].
     pub(crate) sort_key: u64,
     pub(crate) status: EntryStatus,
-    /// When an admission ends, or an ended entry is deleted. [`UnixMillis::NEVER`] for other entries.
+    /// For an admitted entry, when its admission ends. For an ended entry, when it is deleted.
+    /// [`UnixMillis::NEVER`] for other entries.
     pub(crate) deadline: UnixMillis,
     pub(crate) product: StorageSlot,
     pub(crate) quantity: u32,
-    /// Boxed because a waiting queue or waitlist entry has neither id.
+    /// The entry's draw ticket and reservation id. They are boxed to save memory, because an entry that waits
+    /// in a queue or waitlist has neither.
     pub(crate) ids: Option<Box<EntryIds>>,
 }
 

@@ -1,9 +1,5 @@
-//! Storage for a shard's queues, waitlists and draws (lotteries), with the indexes that are derived from
-//! their records. Each of the three is a *list* of buyers' entries, and together they control buyers'
-//! *access* to stock.
-//!
-//! A *step* is work that follows from the state and needs no command, such as admitting a buyer. A `StorageSlot` is
-//! a record's index in storage.
+//! Stores a shard's waiting lists and their indexes. A waiting list holds the buyers' entries of one queue,
+//! waitlist or lottery draw.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,9 +17,10 @@ use crate::types::waiting_lists::{EntryStatus, WaitingListId};
 pub(crate) struct WaitingListIndex {
     list_slot: StorageSlot,
     pub(crate) waiting: SortedWaiters,
-    /// Admitted entries as (deadline, key, slot). Keys are unique, so slots never decide the order.
+    /// Entries of buyers whom a queue has admitted, as (deadline, sort key, storage slot). Sort keys are
+    /// unique, so slots never decide the order.
     pub(crate) admitted: BTreeSet<(UnixMillis, u64, StorageSlot)>,
-    /// All other entries, in the same form.
+    /// Entries that are neither waiting nor admitted, as (deadline, sort key, storage slot).
     pub(crate) other_entries: BTreeSet<(UnixMillis, u64, StorageSlot)>,
     /// The list's contribution to the state hash as of the last [`WaitingLists::flush_digests`].
     flushed_digest: u64,
@@ -54,36 +51,38 @@ impl WaitingListIndex {
     }
 }
 
-/// When a list next needs attention. It depends only on the state, so a snapshot need not store it.
+/// When a list next has work to do. The schedule is derived from the state, so snapshots do not store it.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct ListSchedule {
-    /// When the list's next step is due.
+    /// When the list's next step is due. A step is work that needs no command, such as admitting a buyer.
     pub(crate) step_at: Option<UnixMillis>,
-    /// When old entries can be deleted. Deletion can wait for the next batch, so this time does not wake an
-    /// idle shard.
+    /// When old entries can be deleted. Deletion can wait for the next batch of commands, so this time does
+    /// not wake an idle shard.
     pub(crate) purge_at: Option<UnixMillis>,
-    /// Whether the list waits for a command from the leader, such as the seed of a shuffle.
+    /// Whether the list waits for a command from the Raft leader, such as one with the seed to shuffle a
+    /// queue.
     pub(crate) needs_leader_command: bool,
 }
 
-/// The availability of a product's units, as it affects the queue of the product's group. Declared from best
-/// to worst for a waiting buyer.
+/// The availability of a product's units to the buyers in its product group's queue. The variants are ordered
+/// from best to worst for a waiting buyer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum StockSupply {
     Available,
-    /// Units are held, or are not on sale yet.
+    /// Units are reserved but unpaid, or are not on sale yet.
     AvailableLater,
     SoldOut,
     SaleEnded,
 }
 
-/// A product group's current lists, without the dropped ones.
+/// A product group's current lists. Lists that are being deleted are not included.
 #[derive(Default)]
 pub(crate) struct GroupLists {
     pub(crate) queue: Option<WaitingListId>,
     pub(crate) draw: Option<WaitingListId>,
     pub(crate) waitlists: BTreeMap<StorageSlot, WaitingListId>,
-    /// Every product of the group, so that the best supply is found without a scan.
+    /// The supply of each product in the group. The set is sorted, so the best supply is found without a
+    /// scan.
     supplies: BTreeSet<(StockSupply, StorageSlot)>,
 }
 
@@ -109,7 +108,7 @@ impl GroupLists {
     }
 }
 
-/// All queues, waitlists and draws of a shard.
+/// All queues, waitlists and lottery draws of a shard.
 #[derive(Default)]
 pub(crate) struct WaitingLists {
     lists: PagedSlab<WaitingList>,
@@ -127,9 +126,9 @@ pub(crate) struct WaitingLists {
     pub(crate) lists_awaiting_leader: BTreeSet<WaitingListId>,
     /// The lists whose schedule may be outdated.
     pub(crate) lists_to_reschedule: Vec<WaitingListId>,
-    /// The lists whose record changed in this batch.
+    /// The lists whose record changed since the last [`WaitingLists::flush_digests`].
     dirty_lists: BTreeSet<WaitingListId>,
-    /// The number of steps that the current batch may still take.
+    /// The number of list steps that may still run during the current batch of commands.
     pub(crate) step_budget: usize,
 }
 
@@ -151,8 +150,8 @@ impl WaitingLists {
         self.indexes.get(&id).map(|index| self.lists.at(index.list_slot))
     }
 
-    /// Panics if the list does not exist. A list is removed only after its entries, and once no group refers
-    /// to it.
+    /// Panics if the list does not exist. Ids stored in entries and product groups are safe to pass, because
+    /// a list is removed only when none of them refers to it.
     pub(crate) fn index(&self, id: WaitingListId) -> &WaitingListIndex {
         &self.indexes[&id]
     }
@@ -197,7 +196,7 @@ impl WaitingLists {
         }
     }
 
-    /// Removes a dropped list that has no entries left.
+    /// Removes a list that was marked for deletion and has no entries left.
     pub(crate) fn remove_list(&mut self, id: WaitingListId, state_hash: &mut DigestSum) {
         self.set_schedule(id, ListSchedule::default());
         self.dirty_lists.remove(&id);
@@ -235,7 +234,7 @@ impl WaitingLists {
         self.entries.at(slot)
     }
 
-    /// Adds an entry. Its buyer and its key must be new to its list.
+    /// Adds an entry. No other entry of the list may have the same buyer or sort key.
     pub(crate) fn add_entry(
         &mut self,
         secret: &[u8; 16],
@@ -345,7 +344,7 @@ pub(crate) struct WaitingListsSnapshot {
 }
 
 impl WaitingListsSnapshot {
-    /// Recomputes the contribution to the state hash.
+    /// Recomputes the waiting lists' contribution to the shard's state hash.
     pub(crate) fn digest(&self) -> u64 {
         let digests = self
             .lists
@@ -356,8 +355,8 @@ impl WaitingListsSnapshot {
     }
 }
 
-/// Returns the list counter's contribution to the state hash. A counter of zero contributes nothing, so a
-/// shard without lists has the same hash as in earlier releases.
+/// Returns the contribution of `next_list_id` to the state hash. Zero contributes nothing, so a shard that
+/// never had a list has the same hash as in releases without waiting lists.
 fn digest_of_next_list_id(next_list_id: WaitingListId) -> u64 {
     if next_list_id == 0 {
         0

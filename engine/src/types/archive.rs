@@ -1,7 +1,8 @@
-//! The archive: settled orders that have left memory for files on each replica's disk.
+//! Types for the archive, which moves settled orders out of memory into files on each replica's disk.
 //!
-//! The engine never reads a file. It records which files exist, and commands carry the orders that move. The
-//! archive's generation counts these commands, so that a command prepared from an older state is refused.
+//! The state machine never reads these files. It only records which files exist, and its commands carry the
+//! order data that it needs. Each command that changes the archive increments a counter, the generation. A
+//! command that was prepared from an older state of the archive can thus be refused.
 
 use std::collections::BTreeSet;
 
@@ -19,8 +20,9 @@ pub use crate::state::archived_order::ArchivedOrder;
 pub struct ArchiveFileId {
     /// The generation in which the file was first written. A rewrite keeps it.
     pub number: u64,
-    /// The generation in which this version was written. Once the archive's generation is higher, an id that
-    /// the state does not list will never be listed, so its file can be deleted.
+    /// The generation in which this version was written. Once the archive is past that generation, the
+    /// version can no longer be added to the shard's state. If the state does not list it by then, its file
+    /// can be deleted.
     pub version: u64,
     /// A hash of the file's content.
     pub checksum: [u8; 16],
@@ -33,12 +35,13 @@ pub struct ArchiveFile {
     pub id: ArchiveFileId,
     pub product: ProductId,
     pub currency: Currency,
-    /// The number of positions for orders in the file, including emptied ones. An order keeps its position in
-    /// every version of the file.
+    /// The number of positions (indexes) for orders in the file. An order keeps its position in every version
+    /// of the file, so the count includes the positions of removed orders.
     pub position_count: u16,
-    /// The positions of orders that returned to memory. Readers must skip them, and a rewrite empties them.
+    /// The positions of the orders that were restored to memory. Readers must skip these orders, and the next
+    /// version of the file omits them.
     pub restored_positions: BTreeSet<u16>,
-    /// Bounds on the creation times of the orders.
+    /// No order in the file was created after `newest_at` or before `oldest_at`.
     pub newest_at: UnixMillis,
     pub oldest_at: UnixMillis,
     /// The totals of the orders that were not restored.
@@ -54,7 +57,7 @@ pub struct ArchiveTotals {
     /// The amounts of the orders that were not cancelled.
     pub(crate) ordered_amount: u64,
     pub(crate) refunded_amount: u64,
-    /// The remaining fields count only payments through the provider.
+    /// This field and the following fields count only payments made through the payment provider.
     pub(crate) capture_count: u64,
     pub(crate) failed_captures: u64,
     pub(crate) failed_refunds: u64,
@@ -68,7 +71,7 @@ impl ArchiveTotals {
         orders.into_iter().fold(ArchiveTotals::default(), |sum, order| sum.plus(&order.totals()))
     }
 
-    /// Returns the number of orders with `status`, or of all orders.
+    /// Returns the number of orders with `status`, or the number of all orders if `status` is `None`.
     pub fn order_count(&self, status: Option<OrderStatus>) -> u64 {
         let all = || self.order_counts.iter().copied().fold(0, u64::saturating_add);
         status.map_or_else(all, |status| self.order_counts[status as usize])
@@ -104,10 +107,11 @@ impl ArchiveTotals {
     }
 }
 
-/// Removes orders and their refunds from memory. Propose it only after a quorum has synced the file.
+/// The command that removes orders and their refunds from memory. Propose it only after a quorum of replicas
+/// has synced the archive file to disk.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ArchiveOrders {
-    /// Its number and version must both be the current generation.
+    /// The new file. Its `number` and `version` must both equal the archive's current generation.
     pub file: ArchiveFileId,
     /// The orders, by position in the file.
     pub orders: Vec<OrderId>,
@@ -123,7 +127,7 @@ impl ArchiveOrders {
     }
 }
 
-/// Returns an archived order and its refunds to memory, so that other commands can change it.
+/// The command that moves an archived order and its refunds back into memory, where they can be changed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RestoreOrder {
     /// The current version of the file that the order was read from.

@@ -1,4 +1,4 @@
-//! Batches: the commands of one Raft log entry, with a timestamp and a [state machine version](MAX_STATE_MACHINE_VERSION).
+//! The batch of commands that forms one Raft log entry, and the state machine versions that can apply it.
 
 use bincode::de::Decoder;
 use bincode::de::read::Reader;
@@ -9,19 +9,19 @@ use super::command::Command;
 use super::idempotency::IdempotencyFingerprint;
 use super::time::UnixMillis;
 
-/// The newest state machine version that this build supports. A state machine version is a version of the state machine: it
-/// fixes which commands exist and how they are applied. Each batch is applied under the version in
-/// [`Batch::state_machine_version`], so the behaviour of a released version must never change.
+/// The newest state machine version that this build supports. A version fixes which commands exist and how
+/// they are applied. Each batch is applied under the version in [`Batch::state_machine_version`], so the
+/// behaviour of a released version must never change.
 pub const MAX_STATE_MACHINE_VERSION: u16 = 2;
 
 /// The state machine version of a new shard, until [`Command::UpgradeStateMachine`] raises it.
 pub const INITIAL_STATE_MACHINE_VERSION: u16 = 1;
 
-/// The content of one log entry. An empty batch only advances the clock.
+/// The content of one log entry. An empty batch only advances the shard's clock.
 #[derive(Clone, Debug, PartialEq, Eq, Encode)]
 pub struct Batch {
-    /// The log time: the replicated clock's value for this batch. The clock never moves back, so a value
-    /// earlier than the previous batch's is ignored.
+    /// The time to which this batch advances the shard's replicated clock. The clock never moves back, so a
+    /// value earlier than the previous batch's is ignored.
     pub now: UnixMillis,
     /// The state machine version that was active on the leader when it proposed the batch.
     pub state_machine_version: u16,
@@ -32,9 +32,9 @@ pub struct Batch {
 /// The size of the smallest encoded proposal: the command's tag, one byte of content, no key, and a deadline.
 const PROPOSAL_BYTES_MIN: usize = 4;
 
-/// Implemented by hand, because with a derived decoder a batch of many tiny commands would exceed the codec's
-/// allocation limit, which is relative to the input size. This decoder checks the number of proposals against
-/// the remaining input instead.
+/// The codec limits allocations in proportion to the input size, and with a derived decoder a batch of many
+/// tiny commands would exceed that limit. This decoder checks the number of proposals against the remaining
+/// input instead.
 impl<C> Decode<C> for Batch {
     fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Batch, DecodeError> {
         let (now, state_machine_version, count) = <(UnixMillis, u16, usize)>::decode(decoder)?;
@@ -51,8 +51,8 @@ impl<C> Decode<C> for Batch {
 }
 
 impl Batch {
-    /// Returns the highest state machine version that this batch activates, if any. A replica that does not support
-    /// that version must not apply the batch: see [`Shard::apply`](crate::Shard::apply).
+    /// Returns the highest state machine version that this batch activates, if any. A replica that does not
+    /// support that version must not apply the batch: see [`Shard::apply`](crate::Shard::apply).
     pub fn activated_state_machine_version(&self) -> Option<u16> {
         let versions = self.proposals.iter().filter_map(|proposal| match &proposal.command {
             Command::UpgradeStateMachine(activate) => Some(activate.version),

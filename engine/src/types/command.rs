@@ -1,8 +1,4 @@
-//! Commands that can be proposed to a shard. The caller supplies all new ids.
-//!
-//! A hold is an unpaid reservation. A payment is either external (the shop collects it) or made through the
-//! payment provider. A lane is one shard's share of a product's stock. The state machine version is the version of
-//! the state machine: it fixes which commands exist and how they are applied.
+//! Commands that can be proposed to a shard's Raft log. The caller supplies all new ids.
 
 use bincode::{Decode, Encode};
 
@@ -24,9 +20,10 @@ use crate::codec::Extension;
 
 /// A command proposed to a shard. Variant order is persisted: add new variants at the end.
 ///
-/// A new command, a newly allowed field value or an [`Extension`] field needs a new state machine version
-/// ([`MAX_STATE_MACHINE_VERSION`](crate::MAX_STATE_MACHINE_VERSION)), declared in [`Command::required_state_machine_version`]. Otherwise an
-/// older replica would fail to decode the command during a rolling upgrade.
+/// A new command, a newly allowed field value or an [`Extension`] field needs a new state machine version.
+/// Raise [`MAX_STATE_MACHINE_VERSION`](crate::MAX_STATE_MACHINE_VERSION), and return the new version from
+/// [`Command::required_state_machine_version`]. Otherwise an older replica would fail to decode the command
+/// during a rolling upgrade.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Command {
     InitShard(InitShard),
@@ -50,7 +47,8 @@ pub enum Command {
     /// Records the result of a call to the payment provider.
     ReportTask(PaymentTaskReport),
     ProviderEvent(ProviderEvent),
-    /// Creates or updates a lane with a copy of the product's terms and status from lane 0.
+    /// Creates or updates a stock lane (one shard's share of a product's stock). Lane 0 is the product's
+    /// primary lane, and the command carries a copy of its sale terms and status.
     SyncLane(Box<SyncLane>),
     /// Moves the units of a transfer from the source lane's stock into transit.
     SendUnits(LaneTransfer),
@@ -67,22 +65,24 @@ pub enum Command {
     ChangeGroup(ChangeGroup),
     ChangeStock(Box<ChangeStock>),
     EditReservation(Box<EditReservation>),
-    /// Abandons a provider payment that waits for the buyer, so that another card can be used.
+    /// Abandons a payment that is waiting for the buyer to act, so that another card can be used.
     AbandonPayment(AbandonPayment),
     ReturnUnits(ReturnUnits),
     /// Requests that an order's refunds, disputes and captured amount be read from the provider.
     SyncOrder(OrderId),
     /// Like `SyncOrder`, but sent in response to an event from the provider.
     PaymentChanged(Box<PaymentChanged>),
-    /// Records that the provider's events for this account have been handled up to this time.
+    /// Records that the payment provider's events for the given provider account are handled up to the given
+    /// time.
     AdvanceProviderCursor(AccountName, UnixMillis),
     /// Moves a consumer's cursor, usually back, so that the events after it are delivered again.
     ReplayEvents(ReplayEvents),
     ArchiveOrders(Box<ArchiveOrders>),
     RestoreOrder(Box<RestoreOrder>),
-    /// Replaces an archive file (the orders of a finished sale) with this version of the file, which omits
-    /// the orders that were restored to the shard's state. The file's version must be the archive's current
-    /// generation. Propose the command only after a quorum has synced the new file to disk.
+    /// Replaces an archive file (the orders of a finished sale) with the given version of that file. The new
+    /// version omits the orders that were moved back into the shard's memory. Its version number must equal
+    /// the archive's generation (the number of changes to the archive so far). Propose the command only after
+    /// a quorum has synced the new file to disk.
     RewriteArchiveFile(ArchiveFileId),
     /// Removes a buyer's id and metadata from the shard's records.
     EraseBuyer(BuyerId),
@@ -96,7 +96,7 @@ pub enum Command {
     ReportLanes(ProductId, Vec<LaneUsage>),
 }
 
-/// A reservation request, standalone or as the first half of a purchase. "Attempt" does not imply a retry.
+/// A request to reserve units, either on its own or as the first half of a [`Purchase`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReservationAttempt<'a> {
     pub reserve: &'a Reserve,
@@ -134,14 +134,16 @@ impl std::fmt::Debug for InitShard {
     }
 }
 
-/// Raises the state machine version for later batches. Propose it only when every replica supports the version.
+/// Raises the state machine version, which determines the commands that exist and how they are applied. It
+/// takes effect with the next batch. Propose it only when every replica supports the version.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct UpgradeStateMachine {
     /// The new version, which must not be lower than the current one.
     pub version: u16,
 }
 
-/// A compare-and-set value that the shard stores for the node. The engine does not interpret it.
+/// A versioned value that the server stores in a shard and updates by compare-and-set. The shard's state
+/// machine treats it as opaque bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct CasRegister {
     /// The number of writes so far.
@@ -159,7 +161,8 @@ pub struct PutProduct {
     pub if_revision: Option<u64>,
 }
 
-/// Creates or replaces a product, including its catalog details. A plain [`PutProduct`] keeps the details.
+/// Creates or replaces a product, including its catalog details. In contrast, [`PutProduct`] leaves the
+/// details unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SaveProduct {
     /// The product and its sale terms.
@@ -185,8 +188,8 @@ pub enum StatusChange {
     Archive,
 }
 
-/// Pauses, resumes or schedules all products of a group atomically. Skips products that are archived or
-/// [frozen](super::ProductStatus::Frozen).
+/// Pauses, resumes or schedules all products of a product group atomically. Skips products that are archived
+/// or [frozen](super::ProductStatus::Frozen) (stopped after an invariant violation).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ChangeGroup {
     pub group: GroupId,
@@ -249,7 +252,7 @@ pub struct Reserve {
     pub quantity: u32,
     /// Contact and shipping data supplied with the reservation.
     pub metadata: Extension<Metadata>,
-    /// The shop's own id for the reservation.
+    /// The merchant's own id for the reservation.
     pub reference: Option<ShopReference>,
     /// Whether the buyer requests an immediate order without a payment method. Only products with payment
     /// mode `None` allow this.
@@ -266,7 +269,7 @@ impl Reserve {
     }
 }
 
-/// Cancels a hold.
+/// Cancels an unpaid reservation.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Cancel {
     pub reservation: ReservationId,
@@ -274,7 +277,7 @@ pub struct Cancel {
     pub buyer: Option<BuyerId>,
 }
 
-/// Starts an external payment.
+/// Starts an external payment: a payment that the merchant collects itself, without the payment provider.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Checkout {
     pub reservation: ReservationId,
@@ -303,8 +306,8 @@ pub struct AbandonCheckout {
     pub buyer: Option<BuyerId>,
 }
 
-/// Refunds an order. For an external payment it records a refund that the shop already made. For a provider
-/// payment it starts a refund at the provider.
+/// Refunds an order. If the merchant collected the payment, this records a refund that the merchant already
+/// made. If the payment provider collected it, this starts a refund at the provider.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Refund {
     pub id: RefundId,
@@ -316,7 +319,7 @@ pub struct Refund {
     pub restock: bool,
 }
 
-/// Starts a provider payment.
+/// Starts a payment through the payment provider.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Pay {
     pub reservation: ReservationId,
@@ -335,13 +338,13 @@ pub struct Purchase {
     pub params: PaymentParams,
 }
 
-/// Advances an outbox consumer's cursor, after it has processed events or has skipped them by rereading the
-/// current state.
+/// Advances an outbox consumer's cursor. The consumer has either processed the events, or skipped them and
+/// read the shard's current state instead.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AcknowledgeEvents {
     pub consumer: ConsumerName,
-    /// The consumer's replay count when it read the events. If a [`ReplayEvents`] has raised the count since then,
-    /// this command has no effect.
+    /// The number of [`ReplayEvents`] commands that had been applied to this consumer when it read the
+    /// events. If another has been applied since then, this command has no effect.
     pub replay_count: Extension<u32>,
     /// The sequence number of the last processed event.
     pub sequence: u64,

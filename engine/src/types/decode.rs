@@ -1,15 +1,15 @@
-//! Decodes fixed-size values exactly as bincode does, but inline.
+//! Inlined decoders for integers, byte arrays and options. They accept exactly the same input as bincode.
 //!
-//! bincode counts every field against the [codec's](crate::codec) allocation limit, with a function call that costs
-//! more than reading the field. These values allocate nothing, so they need not be counted. Unusual and invalid
-//! input is left to bincode.
+//! bincode counts every field against the allocation limit set in [`crate::codec`], and the counting costs
+//! more than reading the field. These values allocate nothing, so the decoders skip the counting. They fall
+//! back to bincode for invalid input and near the end of the buffer.
 
 use bincode::de::read::Reader;
 use bincode::de::{Decode, Decoder};
 use bincode::error::DecodeError;
 
-/// The first byte of a variable-length integer that continues with a `u16`, a `u32` or a `u64`. A smaller byte is
-/// the whole integer.
+/// In bincode's variable-length integers, these first bytes announce that a `u16`, a `u32` or a `u64`
+/// follows. A first byte below 251 is itself the value.
 const U16_TAG: u8 = 251;
 const U32_TAG: u8 = 252;
 const U64_TAG: u8 = 253;
@@ -46,7 +46,7 @@ pub(crate) fn u64(decoder: &mut impl Decoder) -> Result<u64, DecodeError> {
     Ok(value)
 }
 
-/// Decodes an `Option` whose content `decode_content` decodes.
+/// Decodes an `Option`, calling `decode_content` for the value of a `Some`.
 #[inline(always)]
 pub(crate) fn option<D: Decoder, T: Decode<D::Context>>(
     decoder: &mut D,

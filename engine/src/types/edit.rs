@@ -1,5 +1,5 @@
-//! Changes to a held reservation, and the charges (extra amounts, such as shipping or tax) that a shop can
-//! add to its price.
+//! Edits of a held (unpaid) reservation. An edit can also set charges, which are amounts such as shipping or
+//! tax that the shop adds to the price.
 
 use std::collections::BTreeMap;
 
@@ -21,15 +21,16 @@ pub struct EditReservation {
     /// Whether the buyer sent the request, rather than the shop. A buyer can change only the quantity and the
     /// metadata, and only if the product allows it.
     pub is_from_buyer: bool,
-    /// Whether the metadata is contact details from the sale page, which a buyer can set for any product.
+    /// Whether `metadata` holds contact details from the hosted sale page. A buyer can set those even if the
+    /// product does not allow edits by buyers.
     pub is_contact_details: bool,
     pub quantity: Option<u32>,
     pub metadata: Option<MetadataPatch>,
     pub expires_at: Option<UnixMillis>,
     /// The new charges. `Some(None)` unsets them, which differs from setting an empty list.
     pub charges: Option<Option<Vec<ChargeLine>>>,
-    /// The totals that the payment provider accepts in the reservation's currency. They apply only if the
-    /// product is paid through the provider.
+    /// Limits on the total that the payment provider accepts in the reservation's currency. They apply only
+    /// if the product is paid through the provider.
     pub provider_limits: Option<AmountLimits>,
 }
 
@@ -65,7 +66,7 @@ impl MetadataPatch {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ChargeLine {
     pub kind: ChargeKind,
-    /// The amount in minor units. It is negative for a discount.
+    /// The amount in the currency's minor units, such as cents. It is negative for a discount.
     pub amount: i64,
 }
 
@@ -78,7 +79,8 @@ pub enum ChargeKind {
 }
 
 impl ChargeLine {
-    /// Returns whether the amount is within the limit and has the sign that its kind requires. 0 is valid.
+    /// Returns whether the amount's magnitude is at most `CHARGE_AMOUNT_MAX` and its sign fits its kind. Zero
+    /// is valid for every kind.
     pub fn is_valid(&self) -> bool {
         match self.kind {
             ChargeKind::Discount => (-CHARGE_AMOUNT_MAX..=0).contains(&self.amount),
@@ -86,7 +88,6 @@ impl ChargeLine {
         }
     }
 
-    /// Returns the sum of `charges`.
     pub fn sum(charges: Option<&[ChargeLine]>) -> i64 {
         charges.into_iter().flatten().map(|charge| charge.amount).fold(0, i64::saturating_add)
     }

@@ -1,4 +1,5 @@
-//! Domain events, which a shard emits as it applies commands. They feed streams and external consumers.
+//! Domain events, which a shard emits as it applies commands. They are sent to clients' live update streams
+//! and to external consumers.
 
 use bincode::{Decode, Encode};
 
@@ -13,7 +14,7 @@ use super::waiting_lists::WaitingListEvent;
 pub struct Event {
     /// The position among the shard's events, starting at 1 and without gaps.
     pub sequence: u64,
-    /// The time of the change, by the replicated clock.
+    /// The time of the change, according to the shard's replicated clock.
     pub occurred_at: UnixMillis,
     pub payload: EventPayload,
 }
@@ -29,7 +30,8 @@ impl Event {
 /// The state of an object after a change.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum EventPayload {
-    /// A product was created, changed, paused, resumed, archived or frozen, or its sale opened or closed.
+    /// A product was created, changed, paused, resumed, archived or frozen (taken off sale because of
+    /// inconsistent stock counters), or its sale opened or closed.
     Product(Box<ProductView>),
     /// A product's stock was adjusted.
     Adjustment(Box<Adjustment>),
@@ -45,10 +47,10 @@ pub enum EventPayload {
     /// Units of an order were returned. Like a dispute, this is not an order event, so that the order is not
     /// shipped again.
     Return(Box<ReturnView>),
-    /// A buyer's personal data was erased. The event contains the buyer's id, so it is never published. Only
-    /// a sink (an export target, such as a database) that stores the buyer's rows may use it.
+    /// A buyer's personal data was erased. The event contains the buyer's id, so it is never published. It
+    /// may be used only to erase the buyer's rows from an export target, such as a database.
     Erasure(BuyerId),
-    /// A buyer was admitted from a queue (waiting room), got a waitlist offer, or won or lost a draw
-    /// (lottery).
+    /// A buyer was admitted from a waiting room, was offered units from a waitlist, or won or lost a lottery
+    /// draw.
     WaitingList(Box<WaitingListEvent>),
 }

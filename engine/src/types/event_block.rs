@@ -1,5 +1,5 @@
-//! Blocks of encoded events: the unit that a shard hands to its journal, and that the journal stores. The
-//! journal is the node's event files on disk.
+//! Blocks of encoded events. A shard hands its events to the node in blocks, and the node stores the blocks
+//! in event files on disk.
 
 use std::ops::RangeInclusive;
 
@@ -9,11 +9,11 @@ use super::event::Event;
 use super::time::UnixMillis;
 use crate::codec;
 
-/// The size at which a block is full. Its last event may exceed it.
+/// The size at which a block is full. The last event appended may take the block past this size.
 const BLOCK_BYTES: usize = 60 << 10;
 
-/// Consecutive events of one shard, at least one. Replicas encode an event identically, but may split their
-/// events into blocks differently.
+/// One or more consecutive events of a shard. All replicas encode an event identically, but they may split
+/// their events into blocks differently.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct EventBlock {
     pub first_sequence: u64,
@@ -53,7 +53,8 @@ impl EventBlock {
         self.first_sequence.saturating_add(self.event_count.into()).saturating_sub(1)
     }
 
-    /// Returns whether `bytes` holds exactly `count` events. It does not decode them.
+    /// Returns whether the sequence numbers are valid and `bytes` holds exactly `event_count` events. The
+    /// events are not decoded.
     pub fn is_well_formed(&self) -> bool {
         let (count, len) =
             self.records().fold((0, 0), |(count, len), record| (count + 1, len + record.len()));

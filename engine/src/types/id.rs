@@ -1,8 +1,8 @@
 //! Object ids: version 7 UUIDs that embed their shard.
 //!
-//! The gateway generates ids and passes them in commands, so the state machine needs no randomness. A version
-//! 7 UUID has 48 bits of milliseconds, the version, 12 free bits (here the shard), the variant and 62 random
-//! bits (RFC 9562, 5.7).
+//! The HTTP gateway generates ids and passes them in commands, so the state machine needs no randomness. A
+//! version 7 UUID has 48 bits of milliseconds, the version, 12 free bits (here the shard), the variant and 62
+//! random bits (RFC 9562, 5.7).
 
 use std::fmt;
 use std::str::FromStr;
@@ -17,9 +17,9 @@ use super::decode;
 use super::text::ProductId;
 
 impl ProductId {
-    /// Returns the shard that owns this product. It hashes the product's group with 64-bit FNV-1a, drops the
-    /// low 16 bits and takes the result modulo `shard_count`. The count is fixed at bootstrap, and this
-    /// function must never change.
+    /// Returns the shard that owns this product. It hashes the product's group (the id up to the first dot)
+    /// with 64-bit FNV-1a, drops the low 16 bits and takes the result modulo `shard_count`. Stored products
+    /// depend on this mapping, so the shard count is fixed at bootstrap and this function must never change.
     pub fn shard(&self, shard_count: u16) -> ShardId {
         let hash = self.group().bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
             (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)
@@ -112,7 +112,7 @@ id!(
     RefundId
 );
 id!(
-    /// The id of a return of units.
+    /// The id of a return, in which units of an order go back on sale.
     ReturnId
 );
 id!(

@@ -14,7 +14,7 @@ use super::decode;
 /// An idempotency key with its namespace. Equal keys of different principals or routes are unrelated.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct IdempotencyScope {
-    /// The sender: the buyer, or an operator's role.
+    /// The sender of the request: a buyer's id, or an operator's role.
     pub principal: String,
     /// Method and path, like `POST /v1/products/x/reservations`.
     pub route: String,
@@ -28,7 +28,8 @@ pub struct IdempotencyScope {
 pub struct IdempotencyFingerprint {
     /// Hash of the key and its namespace (the [`IdempotencyScope`]).
     pub scope_hash: [u8; 16],
-    /// Hash of the parsed request, without the ids and the payment account that the server assigns.
+    /// Hash of the parsed request. It omits the values that the server assigns, because they can differ
+    /// between retries: generated ids and the choice of payment provider account.
     pub request_hash: [u8; 16],
 }
 

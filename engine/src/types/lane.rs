@@ -1,4 +1,4 @@
-//! Lanes: partitions of a product's stock on different shards, and transfers between them.
+//! A product's stock can be split over several shards. Each shard's share is called a lane.
 //!
 //! Lane 0 is on the shard that would hold the product without lanes. It starts with all the stock, receives
 //! every edit and stock adjustment, and emits the product's events. [`SyncLane`] creates the other lanes and
@@ -23,11 +23,11 @@ use super::time::UnixMillis;
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct LaneTerms {
     pub product: ProductId,
-    /// Starts at 1 and increases with each change of the other fields. Unlike `revision`, it counts pausing,
-    /// resuming and archiving.
+    /// Starts at 1 and increases with each change of the other fields, including `paused` and `archived`.
     pub version: u64,
     pub terms: SaleTerms,
     pub details: ProductDetails,
+    /// The revision of `terms` and `details`. Pausing, resuming and archiving do not change it.
     pub revision: u64,
     pub paused: bool,
     pub archived: bool,
@@ -106,13 +106,14 @@ pub struct LaneView {
     pub lane: u16,
     /// The lane's stock, excluding outgoing transfers.
     pub stock: Stock,
-    /// The units sent to other lanes, minus those received. Transfers do not change `stock.total + exported`,
-    /// which is the product's total in lane 0 and zero in the others.
+    /// The units sent to other lanes, minus those received. Transfers do not change the sum of this field and
+    /// `stock.total`. That sum is the product's total stock in lane 0, and zero in the other lanes.
     pub net_exported_units: i64,
     /// The [`LaneTerms::version`] that the lane has.
     pub terms_version: u64,
-    /// A counter that increases whenever units become available here: from an expired or cancelled hold, a
-    /// refund, an adjustment or a transfer. While it is unchanged, available stock can only decrease.
+    /// A counter that increases whenever units become available in this lane: from an expired or cancelled
+    /// reservation, a refund, a stock adjustment or a transfer. While the counter is unchanged, available
+    /// stock can only decrease.
     pub stock_increase_count: u64,
     /// The state of transfers with each other lane, by index. This lane's own entry is unused.
     pub links: Vec<LaneLink>,

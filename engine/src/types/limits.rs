@@ -9,23 +9,23 @@ pub const QUANTITY_MAX: u32 = 1_000_000;
 /// Maximum unit price, in minor units. A total for [`QUANTITY_MAX`] units is below 2^53, so it is exact in
 /// JSON.
 pub const UNIT_PRICE_MAX: u64 = 5_000_000_000;
-/// Minimum duration of a hold, a waitlist offer or an admission from a queue.
+/// Minimum duration of a hold (an unpaid reservation), and of a buyer's turn to reserve after queueing.
 pub const HOLD_DURATION_MIN: DurationMillis = DurationMillis::from_secs(1);
-/// Maximum hold duration, unless the shop collects the payment itself.
+/// Maximum hold duration, unless the merchant collects the payment outside flashsale.
 pub const HOLD_DURATION_MAX: DurationMillis = DurationMillis::from_secs(86_400);
 
-/// Maximum hold duration if the shop collects the payment itself. A bank transfer can take this long.
+/// Maximum hold duration if the merchant collects the payment. A bank transfer can take this long.
 pub const EXTERNAL_HOLD_DURATION_MAX: DurationMillis = DurationMillis::from_secs(14 * 86_400);
 
-/// Maximum number of charges, such as shipping or tax, on one reservation.
+/// Maximum number of extra charges, such as shipping or tax, on one reservation.
 pub const CHARGES_MAX: usize = 20;
 
-/// Maximum magnitude of one such charge, in minor units. Totals stay exact as JSON numbers (2^53).
+/// Maximum magnitude of one extra charge, in minor units. Totals stay below 2^53, so they are exact in JSON.
 pub const CHARGE_AMOUNT_MAX: i64 = 10_000_000_000_000;
-/// Time after a hold expires during which a payment that the shop is collecting can still be confirmed.
+/// Time after a hold expires during which a payment that the merchant is collecting can still be confirmed.
 pub const EXTERNAL_PAYMENT_GRACE: DurationMillis = DurationMillis::from_secs(15 * 60);
-/// Time after a hold expires during which a provider payment can still complete. Then the units are released
-/// unconditionally.
+/// Time after a hold expires during which a payment through the payment provider can still complete. Then the
+/// units are released unconditionally.
 pub const PROVIDER_PAYMENT_GRACE: DurationMillis = EXTERNAL_PAYMENT_GRACE;
 /// Default time allowed for a provider payment, measured from its first request.
 pub const PAYMENT_WINDOW: DurationMillis = DurationMillis::from_secs(120);
@@ -70,51 +70,50 @@ pub const METADATA_KEY_CHARS_MAX: usize = 40;
 pub const METADATA_VALUE_CHARS_MAX: usize = 500;
 /// Maximum UTF-8 size of all keys and values of a metadata map.
 pub const METADATA_BYTES_MAX: usize = 32 << 10;
-/// Maximum consumers of a shard's event outbox.
+/// Maximum consumers, such as webhooks, of a shard's events.
 pub const CONSUMERS_MAX: usize = 16;
-/// Maximum size of the events that a shard keeps in its state under state machine version 1 (the first version of the
-/// state machine).
+/// Maximum size of the events that a shard keeps in its replicated state under state machine version 1.
 pub const OUTBOX_BYTES_MAX: usize = 32 << 20;
 /// Maximum lanes per product. A lane is one shard's share of a product's stock.
 pub const LANES_MAX: u16 = 64;
 /// Maximum commands per batch.
 pub const COMMANDS_PER_BATCH: usize = 8_192;
 
-/// Maximum timers of one kind that fire in one batch, which keeps apply within a few milliseconds.
+/// Maximum timers of one kind that fire in one batch, so that applying a batch takes only a few milliseconds.
 pub const DUE_TIMERS_MAX: usize = 5_000;
 
 /// Maximum changes that a buyer can make to one hold. Each change emits an event with the whole reservation.
 pub const BUYER_EDITS_MAX: u8 = 100;
-/// Maximum orders in one archive file. One command archives them all, and must apply within a few
-/// milliseconds.
+/// Maximum orders in one archive file (a file of orders from finished sales). One command archives all of a
+/// file's orders, and that command must apply within a few milliseconds.
 pub const ARCHIVE_FILE_ORDERS_MAX: usize = 2_048;
 /// Size of the encoded orders at which an archive file is full. Its last order may exceed it.
 pub const ARCHIVE_FILE_BYTES: usize = 1 << 20;
-/// Maximum refunds of an archived order, so that it fits in one command. An order with more stays in memory.
+/// Maximum refunds of an archived order, so that the order fits in one command. An order with more refunds
+/// stays in memory.
 pub const ARCHIVED_REFUNDS_MAX: usize = 100;
-/// Maximum erased buyers per shard.
+/// Maximum buyers per shard whose personal data has been erased.
 pub const ERASURES_MAX: usize = 10_000_000;
-/// Maximum size of a shard's [register](super::command::Register), the compare-and-set value that it stores
-/// for the node.
+/// Maximum size of the opaque value in a shard's [`CasRegister`](super::command::CasRegister).
 pub const NODE_REGISTER_BYTES_MAX: usize = 256 << 10;
 /// Maximum entries of one queue, waitlist or draw (lottery), including ended entries that are still retained.
 pub const WAITING_LIST_ENTRIES_MAX: u32 = 2_000_000;
-/// Maximum entries in all queues, waitlists and draws of a shard. A draw's losers get their waitlist entries
-/// even above this limit.
+/// Maximum entries in all queues, waitlists and draws of a shard. Buyers who lose a draw are moved to the
+/// waitlist even above this limit.
 pub const WAITING_LIST_ENTRIES_PER_SHARD: u32 = 10_000_000;
-/// Maximum buyers that an operator admits with one command.
+/// Maximum buyers that an operator can let through a queue with one command.
 pub const ADMIT_BUYERS_MAX: usize = 1_000;
 /// Maximum draw entries whose result one command decides, so that it applies within a few milliseconds.
 pub const DRAW_ALLOCATION_ENTRIES_MAX: usize = 250;
 /// Maximum work that one batch does for queues, waitlists and draws, in steps of about two microseconds.
 pub const WAITING_LIST_STEPS_PER_BATCH: usize = 2_000;
-/// The steps of such work that a batch may take for each millisecond since the previous batch. With a fixed
-/// number per batch, the frequent small batches of a busy shard would leave no time for its other products.
+/// Steps of waiting list work that a batch may take for each millisecond since the previous batch. With a
+/// fixed number per batch, a busy shard's frequent small batches would leave no time for other products.
 pub const WAITING_LIST_STEPS_PER_MS: usize = 100;
-/// Minimum budget of such steps per batch, however soon it follows the previous batch.
+/// Minimum budget of waiting list steps per batch, however soon the batch follows the previous one.
 pub const WAITING_LIST_STEPS_MIN: usize = 128;
 /// Retention period of a finished draw's entries. It also applies to entries that are still waiting when a
-/// sale has ended or a queue's group has sold out.
+/// sale has ended or all products behind a queue have sold out.
 pub const WAITING_LIST_RETENTION: DurationMillis = DurationMillis::from_secs(30 * 24 * 3600);
 /// Period during which a draw cannot be cancelled. It starts when the randomness beacon is due to publish the
 /// value that decides the draw.

@@ -1,4 +1,4 @@
-//! Key-value data that a shop attaches to products and reservations.
+//! Key-value data that a merchant attaches to products and reservations.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -46,7 +46,8 @@ impl Metadata {
             {
                 return Err(InvalidMetadata::Key(key.chars().take(METADATA_KEY_CHARS_MAX).collect()));
             }
-            // Orders are exported to databases that cannot store NUL in text.
+            // Reject NUL, because metadata is exported with orders to databases that cannot store NUL in
+            // text.
             if value.chars().count() > METADATA_VALUE_CHARS_MAX || value.contains('\0') {
                 return Err(InvalidMetadata::Value(key.clone()));
             }
@@ -74,7 +75,7 @@ impl Metadata {
     }
 }
 
-/// Shows only the keys, because values hold buyers' contact data.
+/// Shows only the keys, because values may hold buyers' contact data.
 impl fmt::Debug for Metadata {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_set().entries(self.iter().map(|(key, _)| key)).finish()

@@ -79,7 +79,7 @@ impl fmt::Display for Money {
     }
 }
 
-/// The amounts that the payment provider accepts in one payment, in minor units of one currency.
+/// Limits on the amount that the payment provider accepts in one payment, in minor units of one currency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AmountLimits {
     pub min: u64,

@@ -13,7 +13,7 @@ use super::waiting_lists::{EntryView, WaitingListsView};
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Outcome {
     Done(CommandSuccess),
-    /// The idempotency key was already used for this request. Holds the original result.
+    /// The idempotency key was already used for this request. Contains the original result.
     Replayed(CommandSuccess),
     /// The command was refused and changed nothing.
     Refused(Refusal),
@@ -35,9 +35,9 @@ pub enum CommandSuccess {
     Reserved(ReservationId),
     /// Units were reserved and immediately became an order.
     Ordered(ReservationId),
-    /// The hold was cancelled, by this command or an earlier one.
+    /// The reservation was cancelled, by this command or an earlier one.
     Cancelled(ReservationId),
-    /// An external payment, which the shop collects itself, started.
+    /// An external payment started. The merchant collects such a payment itself.
     CheckedOut {
         reservation: ReservationId,
         /// The deadline for confirming the payment.
@@ -45,11 +45,11 @@ pub enum CommandSuccess {
     },
     /// The reservation was paid and became an order.
     Confirmed(ReservationId),
-    /// The external payment was abandoned, and the reservation is held again.
+    /// The external payment was abandoned. The units stay reserved for the buyer.
     CheckoutAbandoned(ReservationId),
-    /// The external payment was abandoned after the reservation's expiry time, so it expired.
+    /// The external payment was abandoned after the reservation's expiry time, so the reservation expired.
     CheckoutAbandonedAndExpired(ReservationId),
-    /// A refund that the shop made itself was recorded.
+    /// A refund that the merchant made itself was recorded.
     Refunded(RefundId),
     /// A payment through the payment provider started.
     PaymentStarted {
@@ -57,20 +57,21 @@ pub enum CommandSuccess {
         /// The payment attempt number, starting at 1.
         attempt: u8,
     },
-    /// A provider refund started.
+    /// A refund through the payment provider started.
     RefundStarted(RefundId),
     /// A product group was paused, resumed or scheduled.
     Group(GroupSummary),
-    /// A copy of the reservation after the command. It is used if the response cannot be rebuilt from the
-    /// reservation's later state.
+    /// A copy of the reservation as it was after the command. A command returns this variant if its response
+    /// could not be rebuilt from the reservation's later state.
     Reservation(Box<ReservationView>),
+    /// Some units of an order were returned and put back on sale.
     Returned(Box<ReturnView>),
-    /// A read of this order's payment from the provider was requested.
+    /// A request to re-read this order's payment from the payment provider was recorded.
     SyncRequested(Box<OrderView>),
-    /// A product group's sale mode (open, queue or draw) and waiting lists after the command. A draw is a
-    /// lottery.
+    /// The state of a product group after the command: how it sells (open sale, queue or lottery draw), and
+    /// its waiting lists.
     WaitingLists(Box<WaitingListsView>),
-    /// A buyer joined a queue, waitlist or draw, by this command or an earlier one.
+    /// A buyer joined a queue, waitlist or lottery draw, by this command or an earlier one.
     Entry(Box<EntryView>),
 }
 

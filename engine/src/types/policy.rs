@@ -1,5 +1,6 @@
-//! Per-command policy: the required [state machine version](crate::MAX_STATE_MACHINE_VERSION), the leader's checks before
-//! proposing, retries and idempotency fingerprints.
+//! Defines how each command is handled: which [state machine version](crate::MAX_STATE_MACHINE_VERSION) it
+//! requires, what the leader checks before proposing it, whether it may be retried, and which of its fields
+//! identify a retry.
 //!
 //! The `match` expressions have no wildcard arms, so the compiler lists each decision that a new command
 //! needs.
@@ -23,11 +24,11 @@ pub struct CommandPolicy<'a> {
     /// The object that must exist. If it does not, the leader refuses the command without a log entry, so
     /// that made-up ids cannot fill the log.
     pub target: Option<TargetObject>,
-    /// The payment that the command starts, if any. It needs capacity within the provider's rate limits.
+    /// The payment that the command starts, if any. The payment provider's rate limits must have room for it.
     pub payment: Option<PaymentStart<'a>>,
     /// Whether a retry without an idempotency key is safe: repeating the command returns the same result, or
-    /// the shard rejects it as stale. `PutProduct` is not safe: a delayed retry could overwrite a newer
-    /// version.
+    /// the shard rejects it as stale. For example, `PutProduct` is not safe, because a delayed retry could
+    /// overwrite a newer version of the product.
     pub is_idempotent: bool,
 }
 
@@ -38,7 +39,7 @@ pub enum TargetObject {
     Order(OrderId),
 }
 
-/// A command that starts a provider payment.
+/// A command that starts a payment through the payment provider.
 #[derive(Clone, Copy, Debug)]
 pub enum PaymentStart<'a> {
     /// Pays for an existing hold.
@@ -58,8 +59,8 @@ impl<'a> PaymentStart<'a> {
 }
 
 impl Command {
-    /// Returns the state machine version that this command requires. It must not be proposed or sent to another node
-    /// until that version is active.
+    /// Returns the state machine version that this command requires. The command must not be proposed or sent
+    /// to another node until that version is active.
     pub fn required_state_machine_version(&self) -> u16 {
         match self {
             Command::Reserve(reserve) => reserve.required_state_machine_version(),
@@ -193,9 +194,9 @@ impl Command {
         self.policy().attempt
     }
 
-    /// Returns the form of the command that is fingerprinted. It blanks the fields that may differ between
-    /// retries of one request: generated ids, and the payment account, which can change when an account is
-    /// added.
+    /// Returns the copy of the command that is hashed to recognize a retry with the same idempotency key. The
+    /// copy blanks the fields that may differ between retries, such as generated ids. It also blanks the
+    /// payment account, because a retry may be assigned another account after one is added.
     pub(super) fn normalized_for_fingerprint(&self) -> Command {
         // This name is hashed into stored fingerprints, so it must never change.
         let placeholder_account = || AccountName::new("main").expect("valid account name");
@@ -282,9 +283,9 @@ impl WaitingListCommand {
     }
 }
 
-/// Returns the state machine version that a product's terms need. Version 1 has no lanes (stock split over several
-/// shards) and limits holds to a day. For a value that no version allows, this returns 1, because every
-/// version refuses that value as invalid.
+/// Returns the state machine version that a product's sale terms need. Version 1 cannot split stock into
+/// lanes (one share per shard), and limits holds to a day. For a value that no version allows, this returns
+/// 1, because every version refuses that value as invalid.
 fn state_machine_version_for_terms(terms: &SaleTerms) -> u16 {
     let is_long_hold = terms.hold_duration > HOLD_DURATION_MAX
         && terms.hold_duration <= terms.payment_mode.hold_duration_max();

@@ -1,4 +1,4 @@
-//! Product sale terms, catalog details, status and stock. A hold is an unpaid reservation.
+//! A product's sale terms, catalog details, status and stock.
 
 use bincode::{Decode, Encode};
 
@@ -8,10 +8,11 @@ use super::money::Money;
 use super::text::{GroupId, ImageUrl, LongText, ProductId, ProductName, Sku};
 use super::time::{DurationMillis, UnixMillis};
 
-/// The way a hold becomes an order. Variant order is persisted: add new variants at the end.
+/// The way a hold (an unpaid reservation) becomes an order. Variant order is persisted: add new variants at
+/// the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum PaymentMode {
-    /// The shop collects the payment itself, then confirms or releases the hold.
+    /// The merchant collects the payment, then confirms or releases the hold.
     External,
     /// No payment: the hold becomes an order immediately.
     None,
@@ -32,11 +33,11 @@ pub struct SaleTerms {
     pub name: ProductName,
     /// The unit price. Existing holds keep their original price.
     pub price: Money,
-    /// The initial stock. Later changes are adjustments.
+    /// The initial stock. Later stock adjustments do not change this field.
     pub stock: u64,
     /// The maximum units that one buyer may hold or have bought.
     pub max_per_buyer: u32,
-    /// An optional per-buyer limit across all products of the group.
+    /// An optional per-buyer limit across all products in the same product group.
     pub max_per_buyer_in_group: Option<u32>,
     /// How long an unpaid reservation keeps its units.
     pub hold_duration: DurationMillis,
@@ -48,7 +49,7 @@ pub struct SaleTerms {
     pub lane_count: u16,
 }
 
-/// A product's optional catalog data and checkout settings. A command without `ProductDetails` keeps the stored
+/// A product's optional catalog data and checkout settings. A product update that omits them keeps the stored
 /// values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ProductDetails {
@@ -62,12 +63,12 @@ pub struct ProductDetails {
     pub metadata: Metadata,
     /// Whether buyers can change the quantity and metadata of their own holds.
     pub buyer_can_edit: bool,
-    /// Whether the shop must set a hold's charges, such as shipping, before it can be paid.
+    /// Whether the merchant must set a hold's extra charges, such as shipping, before the hold can be paid.
     pub require_charges: bool,
-    /// Whether buyers can join the product's waitlist. Existing entries are served regardless.
+    /// Whether buyers can join the product's waitlist. Buyers who have already joined are served regardless.
     pub has_waitlist: bool,
-    /// How long units are held for a buyer who gets an offer from the waitlist. `None` means the product's
-    /// normal hold duration.
+    /// How long the waitlist holds units for a buyer whose turn has come. `None` means the product's normal
+    /// hold duration.
     pub offer_duration: Option<DurationMillis>,
 }
 
@@ -85,7 +86,8 @@ impl ProductFilter {
     }
 }
 
-/// A product's sale status. Precedence: archived, frozen, paused, closed, scheduled, sold out, open.
+/// A product's sale status. If several apply, the first of these wins: archived, frozen, paused, closed,
+/// scheduled, sold out, open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ProductStatus {
     /// Before `opens_at`.

@@ -1,4 +1,4 @@
-//! Queries by id, and the responses to queries and commands.
+//! Read-only queries to a shard, and the shard's responses to queries and commands.
 
 use bincode::{Decode, Encode};
 
@@ -25,29 +25,31 @@ pub enum Query {
         after: Option<RefundId>,
         limit: u8,
     },
-    /// The sequence number of the newest event. A replica that has reached it has applied every change that
-    /// was acknowledged before the query.
+    /// The sequence number of the shard's newest event. Once a replica has reached that number, it has
+    /// applied every change that was acknowledged before the query.
     EventSequence,
-    /// The generation (change counter) of the order archive. A replica that has reached it knows every order
-    /// that was archived before the query.
+    /// The change counter of the order archive. Once a replica's counter has reached that value, the replica
+    /// knows every order that was archived before the query.
     ArchiveGeneration,
-    /// Whether the buyer can be erased now. The response is empty, or the refusal that the command would get.
+    /// Whether the buyer's personal data can be erased now. If so, the response is empty. Otherwise it is the
+    /// refusal that the erase command would get.
     CanErase(BuyerId),
-    /// A product group's sale mode and the state of its queue, waitlists and draw (lottery).
+    /// How a product group is sold (openly, through a queue or by lottery draw), and the state of its queue,
+    /// waitlists and draw.
     WaitingLists(GroupId),
     /// A buyer's entry in a queue, waitlist or draw.
     Entry(WaitingListName, BuyerId),
-    /// The shard's register: the compare-and-set value that it stores for the node.
+    /// An opaque compare-and-set value that the shard stores on behalf of the `node` crate.
     CasRegister,
-    /// This shard's lane of a product: its share of a stock that is split across shards.
+    /// This shard's lane of a product. A lane is one shard's share of the product's stock.
     Lane(ProductId),
-    /// The terms of this shard's lane of a product.
+    /// The product settings that this shard's lane holds. Every lane copies these settings from lane 0.
     LaneTerms(ProductId),
 }
 
 impl Query {
-    /// Returns the [state machine version](crate::MAX_STATE_MACHINE_VERSION) (state machine version) that a leader needs to
-    /// decode this query.
+    /// Returns the [state machine version](crate::MAX_STATE_MACHINE_VERSION) that a leader needs to decode
+    /// this query.
     pub fn required_state_machine_version(&self) -> u16 {
         match self {
             Query::Product(_) | Query::Refund(_) => 1,
@@ -77,7 +79,7 @@ pub enum ShardResponse {
     Reservation(Box<ReservationView>),
     Order(Box<OrderView>),
     Refund(Box<RefundView>),
-    /// The result of a group change.
+    /// The result of a command that changes a whole product group.
     Group(GroupSummary),
     Refunds(Vec<RefundView>),
     /// The sequence number of the newest event.

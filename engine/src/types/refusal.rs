@@ -1,6 +1,6 @@
 //! Refusals: the reasons why a command is not executed. They are ordinary results, not errors.
 //!
-//! A hold is an unpaid reservation. A lane is one shard's share of a product's stock. A draw is a lottery.
+//! A hold is an unpaid reservation.
 
 use bincode::{Decode, Encode};
 
@@ -11,13 +11,15 @@ use super::time::UnixMillis;
 use super::view::{OrderStatus, ReservationStatus};
 use super::waiting_lists::{SaleModeKind, WaitingListConflict, WaitingListField};
 
-/// The reason why a command was refused without effect. Variants are declared in order of precedence: if
-/// several apply, the first is returned. The exception is an edit of a hold. There, the total, deadline,
-/// metadata and added units are checked last, in that order, once the hold is known to be editable.
+/// The reason why a command was refused without effect.
+///
+/// If several reasons apply, the one declared first is returned, unless a variant's comment says otherwise. A
+/// command that edits a hold uses a different order: it first checks that the hold is editable, and then
+/// checks the new total, deadline, metadata and added units.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Refusal {
-    /// The shard is not initialized, or its [state machine version](crate::MAX_STATE_MACHINE_VERSION) is too old for the
-    /// command.
+    /// The shard is not initialized, or its [state machine version](crate::MAX_STATE_MACHINE_VERSION) is too
+    /// old for the command.
     NotReady,
     /// The command's deadline passed before it was applied.
     TooLate,
@@ -34,18 +36,19 @@ pub enum Refusal {
         /// The actual revision, or 0 if the product does not exist.
         revision: u64,
     },
-    /// Before `opens_at`.
+    /// The sale has not opened yet.
     SaleNotStarted { opens_at: UnixMillis },
-    /// Paused by an operator, or [frozen](ProductStatus::Frozen).
+    /// An operator paused the sale, or the product is [frozen](ProductStatus::Frozen) because an invariant
+    /// was violated.
     SalePaused,
-    /// After `closes_at`, or archived.
+    /// The sale has closed, or the product is archived.
     SaleEnded,
     /// The reservation request would exceed the per-buyer limit.
     LimitReached {
         limit: u32,
         is_group_limit: bool,
-        /// The buyer's reservations that are held or being paid and count against the limit, at most
-        /// [`LISTED_HOLDS_MAX`](super::limits::LISTED_HOLDS_MAX).
+        /// The buyer's reservations that count against the limit and are still held or being paid. At most
+        /// [`LISTED_HOLDS_MAX`](super::limits::LISTED_HOLDS_MAX) are listed.
         live_reservations: Vec<ReservationId>,
     },
     /// Fewer units are available than requested.
@@ -56,7 +59,7 @@ pub enum Refusal {
     },
     /// The object's state does not allow the command.
     Conflict(ConflictState),
-    /// The adjustment would reduce the total below the held and sold units.
+    /// The stock adjustment would reduce the total stock below the number of held and sold units.
     StockCommitted {
         /// Units in holds.
         held: u64,
@@ -65,27 +68,28 @@ pub enum Refusal {
     },
     /// The reservation expired before this command was applied.
     ReservationExpired,
-    /// The number of sold units is not the expected one. In precedence it directly follows
-    /// [`Refusal::RevisionMismatch`], but it is declared last to keep the encoding of the other variants.
+    /// The number of sold units differs from the number that the command expects. This is checked right after
+    /// [`Refusal::RevisionMismatch`]. It is declared here so that the earlier variants keep their encoding.
     SoldMismatch {
         /// The actual number.
         sold: u64,
     },
-    /// The total differs from the payment's `expected_amount`. It has the precedence of `SoldMismatch`.
+    /// The hold's total differs from the payment's `expected_amount`. This is checked right after
+    /// `RevisionMismatch`.
     AmountMismatch {
         /// The actual total.
         amount: u64,
     },
-    /// A buyer tried to make a change that only the shop can make. In precedence it follows `NotFound`.
+    /// A buyer tried to make a change that only the merchant can make. This is checked after `NotFound`.
     EditForbidden,
-    /// The group's queue or draw has not given the buyer a turn. In precedence it comes before
-    /// `SaleNotStarted`.
+    /// The product is sold through a queue or a lottery draw, which has not given the buyer a turn. This is
+    /// checked before `SaleNotStarted`.
     NotAdmitted(SaleModeKind),
     /// A queue, waitlist or draw already has `limit` entries, or all of the shard's lists together have that
     /// many.
     ListFull { limit: u32 },
-    /// The buyer's [home lane](crate::lane_count::home_lane), the only lane that the buyer reserves from, is on
-    /// another shard. In precedence it directly follows `NotFound`.
+    /// The product's stock is split into lanes, one per shard, and the buyer's [assigned
+    /// lane](crate::lanes::home_lane) is on another shard. This is checked right after `NotFound`.
     WrongLane {
         /// The product's number of lanes.
         lane_count: u16,
@@ -103,19 +107,19 @@ pub enum ConflictState {
     PaymentAttemptsExhausted,
     /// The product's payment mode does not support the command.
     PaymentModeMismatch(ProductStatus, PaymentMode),
-    /// A different transfer between the two [lanes](super::lane) is in flight, or the transfer number is out
-    /// of sequence.
+    /// A transfer of stock between two [lanes](super::lane) conflicts with another transfer in flight between
+    /// them, or its number is out of sequence.
     TransferMismatch {
         /// The number of the last transfer known to this lane.
         last_number: u64,
     },
-    /// The product requires the shop to set the hold's charges before it is paid.
+    /// The merchant must set the hold's extra charges, such as shipping and tax, before the buyer can pay.
     ChargesRequired,
-    /// The buyer cannot change the hold, because the shop has set its charges.
+    /// The buyer cannot change the hold, because the merchant has set its extra charges.
     ChargesSet,
-    /// The reservation has no provider payment that waits for the buyer.
+    /// The reservation has no payment that is waiting for an action by the buyer, such as 3-D Secure.
     NoPendingAction(ReservationStatus),
-    /// The order's capture has not finished.
+    /// The capture of the order's payment has not finished.
     CapturePending(OrderStatus),
     /// The order has no payment that the provider captured or may still capture.
     NoProviderPayment(OrderStatus),
@@ -128,13 +132,14 @@ pub enum ConflictState {
     BuyerHasOpenHold,
     /// The buyer to erase has a payment or refund that has not finished at the provider.
     BuyerHasOpenPayment,
-    /// The buyer to erase has units that count against a limit of a product that is not closed or archived.
+    /// The buyer to erase has units that count against a per-buyer limit, and the product is not yet closed
+    /// or archived.
     BuyerCountsAgainstLimit,
     /// The buyer to erase is in a queue, on a waitlist or in an undecided draw.
     BuyerIsWaiting,
     /// The state of a queue, waitlist or draw does not allow the command.
     WaitingList(WaitingListConflict),
-    /// The group would have both a product with lanes and a per-buyer group limit. They cannot be combined,
+    /// A product group cannot have both a group-wide per-buyer limit and a product with several lanes,
     /// because that limit counts only the units on one shard.
     LanesWithGroupLimit,
     /// The product would have both lanes and a waitlist. They cannot be combined, because a waitlist offers
@@ -159,10 +164,10 @@ pub enum InvalidField {
     HoldSeconds,
     /// The end of the sale: must be after its start.
     ClosesAt,
-    /// The number of [lanes](super::lane): 1 to 64. Lane indexes must be in range, a transfer needs two
-    /// different lanes, and only lane 0 accepts edits.
+    /// The number of [lanes](super::lane): 1 to 64. Also returned for a lane index that is out of range, for
+    /// a transfer from a lane to itself, and for a product edit sent to any lane but lane 0.
     Lanes,
-    /// An adjustment or the units of a transfer: non-zero and within the stock limit.
+    /// The size of a stock adjustment or of a transfer between lanes: non-zero and within the stock limit.
     Delta,
     /// The amount paid or refunded.
     Amount {
@@ -173,7 +178,8 @@ pub enum InvalidField {
     Currency,
     /// The restock flag: allowed only if the refund covers the whole remaining amount.
     Restock,
-    /// The [state machine version](crate::MAX_STATE_MACHINE_VERSION): supported, and not lower than the current one.
+    /// The [state machine version](crate::MAX_STATE_MACHINE_VERSION): supported, and not lower than the
+    /// current one.
     StateMachineVersion,
     /// The shard already has the maximum number of products.
     Products,
@@ -181,13 +187,13 @@ pub enum InvalidField {
     PaymentMethod,
     /// The shard's event outbox already has the maximum number of consumers.
     Consumers,
-    /// The acknowledged sequence number: not beyond the newest event.
+    /// The event sequence number that a consumer acknowledges: not beyond the newest event.
     Sequence,
-    /// An absolute stock quantity: the resulting total is at most 1,000,000,000.
+    /// The stock quantity to set: the resulting total stock is at most 1,000,000,000.
     Total,
-    /// A hold's charges: too many, too large, or with the wrong sign.
+    /// A hold has too many extra charges, or one of them is too large or has the wrong sign.
     Charges,
-    /// A hold's total after a change: negative, or outside the provider's `limits`.
+    /// A change would make a hold's total negative, or put it outside the payment provider's `limits`.
     TotalAmount { total: i64, limits: Option<AmountLimits> },
     /// A hold's new deadline: in the future, and not after `latest`.
     ExpiresAt { latest: UnixMillis },
@@ -195,10 +201,10 @@ pub enum InvalidField {
     Metadata,
     /// The units to return: at least 1, and at most the number that the buyer still has.
     ReturnQuantity { returnable: u32 },
-    /// The shard already has the maximum number of provider cursors (positions in the provider's event list,
-    /// one per account).
+    /// The shard already has the maximum number of cursors into the payment provider's event lists. It keeps
+    /// one cursor per provider account.
     ProviderCursors,
-    /// The buyer to erase: not the placeholder for erased buyers.
+    /// The id of the buyer to erase: must not be the placeholder id that replaces the ids of erased buyers.
     Buyer,
     /// The shard already has the maximum number of erased buyers.
     Erasures,

@@ -1,8 +1,8 @@
 //! The public interface of the payment saga: tasks to run at the payment provider, and their results.
 //!
-//! The saga's state is replicated with the reservation. Pending [`PaymentTask`]s are derived from that state, so a
-//! new leader needs no handover. Each result is proposed as a [`PaymentTaskReport`] and validated against the state
-//! when it is applied, so it is safe for two leaders to run the same task.
+//! The saga's state is replicated with the reservation. Pending [`PaymentTask`]s are derived from that state,
+//! so a new leader needs no handover. Each result is proposed as a [`PaymentTaskReport`] and validated
+//! against the state when it is applied, so it is safe for two leaders to run the same task.
 
 use bincode::{Decode, Encode};
 
@@ -16,10 +16,10 @@ use super::time::{DurationMillis, UnixMillis};
 use super::view::{Dispute, RefundStatus};
 use crate::codec::Extension;
 
-/// A buyer's parameters for a provider payment.
+/// A buyer's parameters for a payment through the provider.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PaymentParams {
-    /// The provider account that the card was tokenized for, chosen by a hash of the buyer.
+    /// The provider account that the card was tokenized for. A hash of the buyer's id selects the account.
     pub account: AccountName,
     pub options: Extension<PaymentOptions>,
     /// The provider's id of the payment method, or of a confirmation token if `options` says so.
@@ -50,7 +50,7 @@ pub struct PaymentOptions {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct IntentOptions {
     pub payment: PaymentOptions,
-    /// The shop's own id for the reservation.
+    /// The id that the merchant's application gave the reservation.
     pub reference: Option<ShopReference>,
     pub has_return_url: bool,
 }
@@ -73,13 +73,13 @@ pub struct PaymentTask {
     /// The deadline. The task with the earliest deadline runs first, and [`UnixMillis::NEVER`] means retry
     /// indefinitely.
     pub deadline: UnixMillis,
-    /// The number of the latest webhook event, if the provider has not been polled since that event. Events
-    /// are numbered per payment attempt or refund. If set, poll immediately and return the number in
+    /// The sequence number of the latest webhook event for this payment attempt or refund, or `None` if the
+    /// provider was polled after that event. If set, poll immediately and return the number in
     /// [`PaymentTaskReport::last_seen_event`].
     pub pending_event: Option<u64>,
-    /// Present until the intent is confirmed, for payments that started under state machine version 2
-    /// or later. Older payments must keep sending the request bodies of version 1, because the provider binds
-    /// each idempotency key to its request body.
+    /// Set until the intent is confirmed. Always `None` for a payment that started under version 1 of the
+    /// shard's state machine. Such a payment must keep sending the request bodies of version 1, because the
+    /// provider binds each idempotency key to its request body.
     pub intent_options: Option<Box<IntentOptions>>,
     pub step: PaymentTaskStep,
 }
@@ -128,11 +128,11 @@ pub enum PaymentTaskStep {
         /// The provider's refund, once it exists.
         provider_refund: Option<ProviderRefundId>,
     },
-    /// Poll a succeeded refund until the task's deadline, in case the bank returns it and the webhook event
-    /// is lost. No report is needed while it is unchanged.
+    /// Poll a succeeded refund until the task's deadline. The buyer's bank can still reject the refund, and
+    /// the webhook event for that may be lost. No report is needed while the refund is unchanged.
     Recheck {
         provider_refund: ProviderRefundId,
-        /// The refund that an operator requested, or `None` for a refund made by [`PaymentTaskStep::Compensate`].
+        /// The refund that an operator requested, or `None` if [`PaymentTaskStep::Compensate`] made it.
         refund: Option<RefundId>,
     },
     /// Read the captured amount, refunds and disputes of an order's intent, which can change in the
@@ -154,8 +154,8 @@ pub struct PaymentTaskReport {
     pub reservation: ReservationId,
     /// The payment attempt number.
     pub attempt: u8,
-    /// The number of the latest webhook event known when the request was sent, or 0. Events up to it count as
-    /// handled.
+    /// The sequence number of the latest webhook event that was known when the provider request was sent, or
+    /// 0. Events up to this number count as handled.
     pub last_seen_event: u64,
     pub result: ProviderResult,
 }
@@ -202,7 +202,8 @@ pub enum ProviderResult {
     RefundUnchanged(RefundId),
     /// Like `Started`, with the time that the buyer has to authorize the payment.
     StartedWithWindow(DurationMillis),
-    /// Like `Rejected`, but the cause is this server's request or the shop's account, not the buyer's input.
+    /// Like `Rejected`, but the cause is this server's request or the merchant's provider account, not the
+    /// buyer's input.
     RequestFailed(DeclineCode),
     /// The intent was read after the authorization deadline and is still not authorized.
     TimedOut,
@@ -215,7 +216,8 @@ pub enum ProviderResult {
 }
 
 impl ProviderResult {
-    /// Returns the closest result that a shard with state machine version 1 can apply, for use during an upgrade.
+    /// Returns the closest result that version 1 of the state machine can apply. A shard still runs that
+    /// version during a rolling upgrade.
     #[must_use]
     pub fn downgrade_to_initial_state_machine(self) -> ProviderResult {
         match self {

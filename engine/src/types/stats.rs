@@ -14,7 +14,7 @@ pub struct SalesStats {
     revenues: Vec<Revenue>,
 }
 
-/// Order revenue in one currency, in minor units.
+/// Order revenue in one currency. Amounts are in the smallest currency unit, such as cents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Revenue {
     pub currency: Currency,
@@ -31,7 +31,7 @@ impl SalesStats {
         self.reservation_counts[status as usize]
     }
 
-    /// Returns the number of orders in `status`. Archived orders are included.
+    /// Returns the number of orders in `status`, including orders that were moved to archive files.
     pub fn order_count(&self, status: OrderStatus) -> u64 {
         self.order_counts[status as usize]
     }
@@ -64,7 +64,8 @@ impl SalesStats {
     /// Returns or creates the entry for `currency`. A product has several entries only if its currency
     /// changed.
     pub(crate) fn revenue_mut(&mut self, currency: Currency) -> &mut Revenue {
-        // Sorted, because a replica that loads a snapshot does not count the orders in creation order.
+        // Keep the entries sorted, so that replicas agree on their order. A replica that loads a snapshot may
+        // encounter the currencies in a different order.
         let index = self.revenues.binary_search_by_key(&currency, |revenue| revenue.currency);
         let index = index.unwrap_or_else(|index| {
             self.revenues.insert(index, Revenue { currency, ordered_amount: 0, refunded_amount: 0 });

@@ -53,7 +53,7 @@ macro_rules! sensitive_string {
             /// Validates `text`.
             ///
             /// # Errors
-            /// Returns [`Error`] if the length or a character is not allowed.
+            /// Returns [`InvalidText`] if the length or a character is not allowed.
             pub fn new(text: &str) -> Result<$name, InvalidText> {
                 if is_valid(text, &$length, $allowed) {
                     Ok($name(SmolStr::new(text)))
@@ -167,7 +167,7 @@ validated_string!(
 );
 
 validated_string!(
-    /// The URL of a product image. The gateway checks the scheme and the host.
+    /// The URL of a product image. The HTTP layer, not this type, checks the scheme and the host.
     ImageUrl,
     1..=2048,
     |c| !c.is_control(),
@@ -183,7 +183,7 @@ validated_string!(
 );
 
 validated_string!(
-    /// The shop's own id for a reservation, such as a cart id or an order number.
+    /// The merchant's own id for a reservation, such as a cart id or an order number.
     ShopReference,
     1..=255,
     |c| !c.is_control(),
@@ -215,7 +215,7 @@ validated_string!(
 );
 
 validated_string!(
-    /// The configured name of one of the shop's accounts at the payment provider.
+    /// The configured name of one of the merchant's accounts at the payment provider.
     AccountName,
     1..=64,
     |c| c.is_ascii_graphic(),
@@ -300,15 +300,15 @@ validated_string!(
     "1 to 64 visible ASCII characters"
 );
 sensitive_string!(
-    /// A buyer's email address. It is personal data, so `Debug` redacts it. The gateway checks its form.
+    /// A buyer's email address. It is personal data, so `Debug` redacts it. The HTTP layer checks its syntax.
     EmailAddress,
     3..=254,
     |c| !c.is_control() && !c.is_whitespace(),
     "an email address of at most 254 characters"
 );
 sensitive_string!(
-    /// The action that the buyer must complete: a JSON object passed to the client unchanged. It lets its
-    /// holder continue the payment as the buyer, so `Debug` redacts it.
+    /// The action that the buyer must complete, such as 3-D Secure. It is a JSON object that is passed to the
+    /// client unchanged. Anyone who has it can continue the payment as the buyer, so `Debug` redacts it.
     NextAction,
     1..=8192,
     |c| !c.is_control(),
@@ -328,7 +328,8 @@ impl fmt::Debug for NextAction {
 }
 
 impl ProductId {
-    /// Returns the part before the first dot. A group shares a shard and an optional per-buyer limit.
+    /// Returns the id of the product's group, which is the part before the first dot. The products of a group
+    /// share a shard and an optional per-buyer limit.
     pub fn group(&self) -> &str {
         self.split('.').next().unwrap_or(self)
     }
@@ -361,8 +362,8 @@ impl From<&GroupId> for ProductId {
     }
 }
 
-/// Returns the [state machine version](crate::MAX_STATE_MACHINE_VERSION) needed to decode a [`BuyerId`] or a [`ShopReference`].
-/// Version 1 limits both to 64 characters.
+/// Returns the [state machine version](crate::MAX_STATE_MACHINE_VERSION) needed to decode a [`BuyerId`] or a
+/// [`ShopReference`]. Version 1 limits both to 64 characters.
 pub(super) fn state_machine_version_for_id(id: Option<&str>) -> u16 {
     if id.is_some_and(|id| id.len() > 64 && id.chars().count() > 64) { 2 } else { 1 }
 }
@@ -374,7 +375,7 @@ impl From<&IntentId> for PaymentReference {
     }
 }
 
-/// The id that replaces the id of an erased buyer.
+/// The placeholder that replaces a buyer's id when the buyer's personal data is erased.
 const ERASED_BUYER: &str = "[erased]";
 
 impl BuyerId {

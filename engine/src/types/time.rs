@@ -1,4 +1,5 @@
-//! Log time: the replicated clock. Batches carry it, and the engine never reads a system clock.
+//! Time types for the state machine. The state machine never reads a system clock. It takes the time from the
+//! timestamps in the Raft log, so that all replicas see the same time.
 
 use bincode::de::Decoder;
 use bincode::error::DecodeError;
@@ -6,7 +7,7 @@ use bincode::{Decode, Encode};
 
 use super::decode;
 
-/// An instant of log time, in milliseconds since the Unix epoch.
+/// An instant, in milliseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode)]
 pub struct UnixMillis(pub u64);
 
@@ -34,7 +35,7 @@ impl UnixMillis {
     }
 }
 
-/// A duration of log time, in milliseconds.
+/// A duration, in milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct DurationMillis(pub u64);
 

@@ -1,4 +1,4 @@
-//! Views: public point-in-time copies of the shard's objects.
+//! Point-in-time copies of a shard's products, reservations, orders and refunds, for use outside the engine.
 
 use bincode::{Decode, Encode};
 
@@ -19,7 +19,7 @@ use crate::codec::Extension;
 pub struct ProductView {
     pub id: ProductId,
     pub terms: SaleTerms,
-    /// The catalog data.
+    /// The SKU, description, image and other optional settings.
     pub details: Extension<ProductDetails>,
     /// The revision of the sale terms and details, starting at 1.
     pub revision: u64,
@@ -32,7 +32,7 @@ pub struct ProductView {
 }
 
 impl ProductView {
-    /// Returns the index of the lane that this view shows, or 0 for a whole product.
+    /// Returns the index of the stock lane that this view shows, or 0 for a view of the whole product.
     pub fn lane_index(&self) -> u16 {
         self.lane.0.map_or(0, |lane| lane.index)
     }
@@ -41,14 +41,15 @@ impl ProductView {
 /// The result of pausing, resuming or scheduling a product group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct GroupSummary {
-    /// Products in the group.
+    /// The number of products in the group.
     pub product_count: u32,
-    /// Whether any product of the group has lanes on other shards. If so, the change must still be copied to
-    /// those lanes.
+    /// Whether any product of the group keeps part of its stock on other shards. If so, the change must still
+    /// be copied to those shards.
     pub has_lanes: Extension<bool>,
-    /// Products that changed.
+    /// The number of products that changed.
     pub changed_count: u32,
-    /// Products skipped because they are archived or [frozen](ProductStatus::Frozen).
+    /// The number of products skipped because they are archived, or [frozen](ProductStatus::Frozen) after an
+    /// invariant violation.
     pub skipped_count: u32,
 }
 
@@ -78,24 +79,24 @@ pub struct ReservationView {
     pub id: ReservationId,
     pub product: ProductId,
     pub buyer: BuyerId,
-    /// The amounts that the shop added to the price of the units, or `None` if it has not set any.
+    /// The amounts that the merchant added, such as shipping or tax, or `None` if none were set.
     pub charges: Extension<Option<Vec<ChargeLine>>>,
     pub quantity: u32,
     /// The total: the unit price at the time of the reservation times `quantity`, plus `charges`.
     pub price: Money,
     /// Contact and shipping data supplied with the reservation.
     pub metadata: Extension<Metadata>,
-    /// The shop's own id for the reservation.
+    /// The merchant's own id for the reservation.
     pub reference: Option<ShopReference>,
     pub status: ReservationStatus,
     pub created_at: UnixMillis,
     /// The time at which the reservation expires if it is unpaid.
     pub expires_at: UnixMillis,
-    /// The resulting order.
+    /// The order that was created when the reservation was paid.
     pub order: Option<OrderId>,
     /// The deadline for confirming or authorizing the payment in progress.
     pub pay_by: Option<UnixMillis>,
-    /// The latest provider payment attempt. Boxed because most reservations have none.
+    /// The latest attempt to pay through the payment provider. Boxed because most reservations have none.
     pub payment: Option<Box<PaymentView>>,
 }
 
@@ -109,7 +110,7 @@ pub struct PaymentView {
     pub amount: Extension<Option<u64>>,
     /// The authorization deadline.
     pub pay_by: UnixMillis,
-    /// The action that the buyer must complete.
+    /// The action that the buyer must complete, such as 3-D Secure authentication.
     pub next_action: Option<NextAction>,
     pub error: Option<PaymentError>,
 }
@@ -142,7 +143,8 @@ pub enum PaymentError {
     Cancelled,
     /// The amount was authorized but could not be captured.
     CaptureFailed(DeclineCode),
-    /// The provider refused this server's request, or the shop's account cannot take the payment.
+    /// The provider refused this server's request, or the merchant's provider account cannot take the
+    /// payment.
     RequestFailed(DeclineCode),
 }
 
@@ -178,26 +180,26 @@ pub struct OrderView {
     pub sku: Extension<Option<Sku>>,
     pub product: ProductId,
     pub buyer: BuyerId,
-    /// The amounts that the shop added to the price of the units, or `None` if it has not set any.
+    /// The amounts that the merchant added, such as shipping or tax, or `None` if none were set.
     pub charges: Extension<Option<Vec<ChargeLine>>>,
     pub quantity: u32,
-    /// The units that went back on sale, by a return, a refund with restock or a failed capture.
+    /// The number of units that went back on sale after a return, a refund or a failed capture.
     pub returned_units: Extension<u32>,
     /// The total price.
     pub price: Money,
     /// Contact and shipping data supplied with the reservation.
     pub metadata: Extension<Metadata>,
-    /// The shop's own id for the reservation.
+    /// The merchant's own id for the reservation.
     pub reference: Option<ShopReference>,
     /// The payment's id in the system that collected it.
     pub payment: Option<PaymentReference>,
     pub status: OrderStatus,
-    /// The part of the total that a partial capture left uncollected, in minor units.
+    /// The part of the total that a partial capture left uncollected, in the smallest currency unit.
     pub uncaptured_amount: Extension<u64>,
     pub capture: CaptureStatus,
     /// The newest open dispute or, if none is open, the newest closed dispute.
     pub dispute: Extension<Option<Box<Dispute>>>,
-    /// The refunded amount, in minor units.
+    /// The refunded amount, in the smallest currency unit.
     pub refunded_amount: u64,
     pub created_at: UnixMillis,
 }
@@ -233,7 +235,7 @@ pub struct Dispute {
     /// The provider's status, such as `needs_response`, `won` or `lost`.
     pub status: DisputeCode,
     pub reason: DisputeCode,
-    /// The disputed amount, in minor units.
+    /// The disputed amount, in the smallest currency unit.
     pub amount: u64,
     /// The deadline for submitting evidence to the provider.
     pub evidence_due_by: Option<UnixMillis>,
@@ -258,7 +260,7 @@ pub struct DisputeView {
     pub order: OrderView,
 }
 
-/// A return of units, and the order after it.
+/// A return that put some of an order's units back on sale. `order` is the order's state after the return.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ReturnView {
     pub id: ReturnId,
@@ -272,14 +274,14 @@ pub struct ReturnView {
 pub struct AlarmCounts {
     /// Orders with an open dispute.
     pub disputed: Extension<u64>,
-    /// Payments whose units were released but whose intent is not confirmed as cancelled.
+    /// Payments whose units were released, although the provider has not confirmed the cancellation.
     pub unsettled: u64,
     /// Payments that were captured although they should have been cancelled, and are not yet refunded.
     pub compensating: u64,
     /// Orders whose capture failed. Each is counted for a day.
     pub capture_failed: u64,
-    /// Orders whose units went back on sale, but whose refund was later returned by the bank. An order is not
-    /// counted while a replacement refund is pending.
+    /// Orders whose units went back on sale with a refund that later failed at the buyer's bank. An order is
+    /// not counted while a replacement refund is pending.
     pub refund_returned: u64,
 }
 

@@ -1,10 +1,12 @@
-//! Fair access to scarce stock: a product group's queue (waiting room) or draw (lottery), and a product's
-//! waitlist.
+//! Types for the three kinds of waiting list that share out scarce stock. A buyer has at most one entry per
+//! list.
 //!
-//! Each of the three is a list with at most one entry per buyer. A queue *admits* a buyer, who may then
-//! reserve for a limited time. A waitlist *offers* a hold to a buyer when units become free. A draw is
-//! decided by the signature of a public randomness *beacon*, which is published after the draw's entries are
-//! fixed.
+//! A product group's queue is a waiting room: it admits buyers, who may then reserve for a limited time.
+//!
+//! A product group's draw is a lottery. The winners are derived from the signature of a public randomness
+//! beacon, which is published only after the entries are fixed.
+//!
+//! A product's waitlist offers a hold to the next buyer when units become free.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +22,7 @@ pub type WaitingListId = u32;
 /// A draw entry's random public identifier.
 pub type DrawTicket = [u8; 32];
 
-/// The way in which buyers get a group's units.
+/// The way in which buyers get a product group's units.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub enum SaleMode {
     /// Any buyer can reserve.
@@ -39,7 +41,7 @@ pub enum SaleModeKind {
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct QueueSettings {
-    /// The number of slots: buyers admitted at the same time, not counting those that an operator admitted.
+    /// The number of slots. Each admitted buyer occupies one, unless an operator admitted the buyer manually.
     pub max_active: u32,
     /// The rate limit on admissions.
     pub admit_per_minute: Option<u32>,
@@ -107,7 +109,8 @@ pub enum WaitingListCommand {
     Admit {
         group: GroupId,
         buyers: Vec<BuyerId>,
-        /// `None` means one admission period after now or after the opening, whichever is later.
+        /// `None` means the queue's `admission_duration`, counted from now or from the queue's opening,
+        /// whichever is later.
         expires_at: Option<UnixMillis>,
     },
     /// Removes all entries of a waitlist. Holds that were already offered stay.
@@ -135,7 +138,7 @@ pub enum WaitingListCommand {
         draw: WaitingListId,
         /// The number of entries decided before this command.
         start: u32,
-        /// [`DrawEntry::number`]s in ranking order.
+        /// The [`DrawEntry::number`] of each entry, in ranking order.
         entries: Vec<u32>,
     },
 }
@@ -147,7 +150,7 @@ pub enum JoinRequest {
     Draw { product: ProductId, quantity: u32, ticket: DrawTicket },
 }
 
-/// Why an [`WaitingListCommand`] conflicts with the state.
+/// Why a [`WaitingListCommand`] conflicts with the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum WaitingListConflict {
     /// The group is in this mode, which the command does not apply to.
@@ -162,13 +165,13 @@ pub enum WaitingListConflict {
     EntryExists,
     /// The draw's phase does not allow the command.
     DrawPhase(DrawPhase),
-    /// An internal command was already applied, or refers to a list that was replaced.
+    /// A command that the leader generated was already applied, or refers to a list that was replaced.
     Stale,
-    /// A product of the group is split across shards.
+    /// The stock of one of the group's products is split across several shards.
     Lanes,
 }
 
-/// The invalid field of an [`WaitingListCommand`]. Each variant's comment gives the valid values.
+/// The invalid field of a [`WaitingListCommand`]. Each variant's comment gives the valid values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum WaitingListField {
     /// 1 to [`WAITING_LIST_ENTRIES_MAX`](super::limits::WAITING_LIST_ENTRIES_MAX).
@@ -181,7 +184,7 @@ pub enum WaitingListField {
     MaxWaiting,
     /// A draw closes in the future, after it opens and before its beacon round is due.
     DrawClosesAt,
-    /// 1 second up to the longest hold.
+    /// 1 second up to the maximum hold duration.
     OfferSeconds,
     /// 1 to [`ADMIT_BUYERS_MAX`](super::limits::ADMIT_BUYERS_MAX) buyers.
     Buyers,
@@ -196,7 +199,7 @@ pub struct WaitingListsView {
     pub mode: SaleModeKind,
     /// Set in queue mode.
     pub queue: Option<QueueView>,
-    /// The latest draw. It outlasts draw mode, so that its result can still be verified.
+    /// The latest draw. It is kept after the group leaves draw mode, so that its result can be verified.
     pub draw: Option<DrawView>,
     /// The number of waiting entries on the waitlists of the group's products whose sale has not ended.
     pub waitlisted_count: u64,
@@ -305,10 +308,10 @@ impl DrawPhase {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct EntryView {
     pub status: EntryStatus,
-    /// The number of waiting entries in front of this entry. `None` unless this entry is waiting and the
-    /// order is known.
+    /// The number of waiting entries in front of this entry. `None` unless this entry is waiting and its
+    /// position is known.
     pub entries_ahead: Option<u32>,
-    /// The end of the admission, or of the offered or won hold.
+    /// When the admission expires, or the hold that the buyer was offered or won.
     pub expires_at: Option<UnixMillis>,
     /// The product and quantity of a waitlist or draw entry.
     pub product_and_quantity: Option<(ProductId, u32)>,

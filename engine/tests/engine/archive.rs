@@ -1,5 +1,5 @@
-//! Tests archiving at sizes that the script tests and the model test do not reach: full archive files, and
-//! the memory that archiving releases.
+//! Tests order archiving, which moves the orders of finished sales from memory to files. These tests use
+//! enough orders to fill whole files and to measure the memory that is released.
 
 use allocation_counter::measure;
 use engine::archive::{ArchiveOrders, ArchivedOrder, RestoreOrder};
@@ -39,7 +39,8 @@ fn shard_with_orders(count: u32) -> Shard {
     shard
 }
 
-/// Archives the product, waits until its reservations are purged, and returns the content of its files.
+/// Archives the product, advances time until its reservations are purged, and returns the orders for each
+/// archive file.
 fn finish_sale(shard: &mut Shard) -> Vec<Vec<ArchivedOrder>> {
     send(shard, Command::ArchiveProduct(parse_valid("ticket")));
     shard.snapshot().into_archive_files(TWO_DAYS_LATER).collect()
@@ -98,7 +99,8 @@ fn archiving_fills_files_in_list_order_and_updates_lists() {
     plan.iter().for_each(|orders| archive_orders(&mut shard, &mut files, orders));
     index.update(shard.snapshot());
     assert_eq!((list(&index), shard.has_finished_sales(TWO_DAYS_LATER)), (Vec::new(), false));
-    // `shard` reuses the storage pages that archiving released, while `loaded` starts without free pages.
+    // The two replicas must agree although their storage differs: `shard` reuses the pages that archiving
+    // released, while `loaded` starts without free pages.
     let mut loaded = reload_from_snapshot(&shard);
     let restores = files
         .restore_commands(&shard)

@@ -1,10 +1,11 @@
-//! Archive files in memory, and the commands that a node builds from them.
+//! An in-memory stand-in for a node's files of archived orders. It builds the same commands as a node does.
 
 use engine::archive::{ArchiveFile, ArchiveFileId, ArchiveOrders, ArchivedOrder, RestoreOrder};
 use engine::{Command, Shard, codec};
 
-/// Every version of every file that was written: the encoded orders by position. In place of a real checksum,
-/// a file's id holds its index in this vector.
+/// Holds every version of every file that was written. Each version is a list of encoded orders, with `None`
+/// for a removed order. The `checksum` in a file's id is not a real checksum, but the index in the outer
+/// vector.
 #[derive(Default)]
 pub(crate) struct FakeArchiveFiles(Vec<Vec<Option<Vec<u8>>>>);
 
@@ -16,14 +17,15 @@ impl FakeArchiveFiles {
         Command::ArchiveOrders(Box::new(ArchiveOrders::new(file, orders)))
     }
 
-    /// Writes a version of `file` without its restored orders, and returns the command that switches to it.
+    /// Writes a new version of `file` that omits the orders that were restored to memory. Returns the command
+    /// that makes the shard use this version.
     pub(crate) fn rewrite(&mut self, file: &ArchiveFile, version: u64) -> Command {
         let mut records = self.records(file).to_vec();
         file.restored_positions.iter().for_each(|&position| records[usize::from(position)] = None);
         Command::RewriteArchiveFile(ArchiveFileId { version, checksum: self.add(records), ..file.id })
     }
 
-    /// Returns each archived order of `shard` as it is stored, with its location.
+    /// Returns a restore command for each order of `shard` that is still archived.
     pub(crate) fn restore_commands(&self, shard: &Shard) -> Vec<RestoreOrder> {
         let mut entries = Vec::new();
         for file in shard.archive_manifest().files() {

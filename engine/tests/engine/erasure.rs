@@ -1,5 +1,5 @@
 //! Tests the erasure of a buyer's personal data in the cases that need many idempotency keys or every kind of
-//! event. The script tests and the model test cover the other cases.
+//! event. The engine's golden-script tests and its reference-model test cover the other cases.
 
 use engine::command::Refund;
 use engine::limits::IDEMPOTENCY_KEYS_PER_BUYER;
@@ -38,12 +38,13 @@ fn every_kind_of_event_is_redacted_for_the_erased_buyer_only() {
             assert_eq!(redacted, event);
         }
     }
-    // Reservation, order, dispute and return.
+    // The buyer appears in four kinds of event: reservation, order, dispute and return.
     assert_eq!(kinds.len(), 4);
 }
 
-/// A buyer at the limit of idempotency keys is erased. One placeholder buyer inherits the keys and orders of
-/// all erased buyers, and its orders must stay refundable despite that limit.
+/// The test erases a buyer who has reached the per-buyer limit of idempotency keys. A shared placeholder
+/// buyer inherits the keys and orders of all erased buyers, so it reaches the limit too. Its orders must
+/// still be refundable.
 #[test]
 fn keys_of_erased_buyers_do_not_block_refunds() {
     let mut shard = Shard::new(ShardId(0));

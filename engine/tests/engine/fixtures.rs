@@ -17,7 +17,6 @@ use engine::{
 pub(crate) const START_TIME: UnixMillis = UnixMillis(1_795_737_600_000);
 pub(crate) const SECRET: [u8; 16] = [5; 16];
 pub(crate) const INIT_SHARD: Command = Command::InitShard(InitShard { secret: SECRET });
-/// Switches a shard to state machine version 2, the second version of the state machine.
 pub(crate) const UPGRADE_STATE_MACHINE_TO_V2: Command =
     Command::UpgradeStateMachine(UpgradeStateMachine { version: 2 });
 
@@ -82,7 +81,7 @@ pub(crate) fn put_product_with_waitlist(product: &str, terms: SaleTerms) -> Comm
     Command::SaveProduct(Box::new(SaveProduct { put, details, paused: None }))
 }
 
-/// Wraps a command for a queue, waitlist or draw (lottery).
+/// Wraps a command for a queue, waitlist or lottery draw.
 pub(crate) fn waiting_list_command(command: WaitingListCommand) -> Command {
     Command::WaitingList(Box::new(command))
 }
@@ -106,7 +105,7 @@ pub(crate) fn queue_settings(max_active: u32) -> QueueSettings {
     }
 }
 
-/// A draw that is open from the start.
+/// The sale mode for a lottery draw that accepts entries from the start.
 ///
 /// Do not change the values: the files in `engine/tests/samples/` encode them.
 pub(crate) fn draw_mode(closes_at: UnixMillis) -> SaleMode {
@@ -145,9 +144,9 @@ pub(crate) fn cancel(number: u64) -> Command {
     Command::Cancel(Cancel { reservation: reservation_id(number), buyer: None })
 }
 
-/// A proposal without a deadline. All idempotency keys share one scope.
+/// A proposal without a deadline. Every idempotency key gets the same principal and route.
 ///
-/// Do not change the scope: the files in `engine/tests/samples/` encode it.
+/// Do not change the principal or route: the files in `engine/tests/samples/` encode them.
 pub(crate) fn proposal(key: Option<u32>, command: Command) -> Proposal {
     let scope = |key: u32| IdempotencyScope {
         principal: "anybody".into(),
@@ -215,7 +214,7 @@ pub(crate) fn snapshot_contains(shard: &Shard, bytes: &[u8]) -> bool {
     shard.snapshot().chunks().any(|chunk| chunk.windows(bytes.len()).any(|window| window == bytes))
 }
 
-/// Takes the events that the shard hands to its journal (the node's event files), and decodes them.
+/// Takes the events that the shard has ready for writing to disk, and decodes them.
 pub(crate) fn take_journal_events(shard: &mut Shard) -> Vec<Event> {
     let blocks = shard.take_event_blocks();
     assert!(blocks.iter().all(EventBlock::is_well_formed), "every block should be well formed");
@@ -223,8 +222,9 @@ pub(crate) fn take_journal_events(shard: &mut Shard) -> Vec<Event> {
     events.collect::<Result<_, _>>().expect("every event should decode")
 }
 
-/// Fills in a payment's amount if it is missing, so that responses can be compared. A payment attempt from
-/// state machine version 1 stores no amount until its hold is edited, and a client sees no difference.
+/// Fills in a payment's amount if it is missing, so that responses can be compared. A payment that was
+/// started under state machine version 1 stores no amount until its reservation is edited. Clients cannot see
+/// this difference.
 pub(crate) fn with_payment_amount(mut response: ShardResponse) -> ShardResponse {
     if let ShardResponse::Reservation(view) = &mut response
         && let Some(payment) = &mut view.payment

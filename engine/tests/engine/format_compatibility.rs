@@ -50,8 +50,8 @@ fn reads_format_1_snapshot_with_payments() {
     assert!(loaded.payment_tasks(None).eq(shard.payment_tasks(None)));
 }
 
-/// Replicas of the last release must compute the same bytes and hash until state machine version 2 is
-/// active.
+/// Under state machine version 1, this release must compute the same bytes and hash as the previous release,
+/// because replicas of both run together during an upgrade.
 #[test]
 fn reads_format_1_snapshot_with_outbox() {
     let stored = read_sample("snapshot-1-outbox.hex", || snapshot_chunks(&shard_with_outbox()));
@@ -98,8 +98,8 @@ fn reads_format_1_batch_with_waiting_list_commands() {
     assert_eq!(codec::decode(&stored[0]), Ok(batch));
 }
 
-/// The state hash also pins the queue order that a shuffle seed produces, and the reservation ids of waitlist
-/// offers.
+/// The state hash also pins the queue order that a shuffle seed produces, and the ids of the reservations
+/// that a waitlist creates for its buyers.
 #[test]
 fn reads_format_1_snapshot_with_waiting_lists() {
     let shard = sample_waiting_lists::shard();
@@ -140,8 +140,8 @@ fn reads_format_1_node_register() {
     assert_eq!((loaded.state_hash(), loaded.cas_value()), (shard.state_hash(), shard.cas_value()));
 }
 
-/// The product's stock is split into lanes, one per shard. Lane 0 has a settled stock transfer, a transfer in
-/// transit, and a report of lane 1's counts. Lane 1 has received the first transfer.
+/// The product's stock is split into lanes, one per shard. Lane 0 has completed a stock transfer to lane 1,
+/// has a transfer to lane 2 in transit, and has recorded lane 1's held and sold counts.
 #[test]
 fn reads_format_1_lanes() {
     let product: ProductId = fixtures::parse_valid("shoe");

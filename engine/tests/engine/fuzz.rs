@@ -1,4 +1,4 @@
-//! Checks that the decoders never panic on arbitrary input, and that their memory use is linear in its size.
+//! Checks that the decoders never panic on arbitrary input, and that memory use is linear in the input size.
 //!
 //! Runs the fuzz targets of `engine/fuzz` on mutated samples and random bytes. A failure prints its seed.
 //! `FUZZ_SEED` sets the first seed, and `FUZZ_CASES` the number of cases.
@@ -27,9 +27,9 @@ use crate::{sample, sample_waiting_lists};
 
 /// A decoder's peak memory allowance per input byte. See `codec::decode`.
 const ALLOCATION_PER_INPUT_BYTE_MAX: usize = 128;
-/// The fixed allowance for any input.
+/// The memory that a decoder may allocate regardless of the input size.
 const BASE_ALLOCATION_BYTES: usize = 32 * 1_024;
-/// The loader's extra allowance, for an empty shard's indexes and the first chunks of its arrays.
+/// The snapshot loader's extra allowance, for an empty shard's indexes and the first chunks of its arrays.
 const LOADER_ALLOCATION_BYTES: usize = 512 * 1_024;
 
 #[test]
@@ -44,8 +44,8 @@ fn command_and_batch_decoders_never_panic() {
     });
 }
 
-/// Mutates only a batch whose commands succeed, so that unusual values reach hold edits, returns and payment
-/// syncs (reads of a payment at the provider).
+/// Mutates a batch of checkout commands that all succeed. Most mutated commands then still apply, so unusual
+/// values reach the code for reservation edits, returns and updates from the payment provider.
 #[test]
 fn checkout_commands_with_arbitrary_values_never_panic() {
     let proposals = sample::checkout_commands().into_iter().map(Proposal::new).collect();
@@ -55,8 +55,8 @@ fn checkout_commands_with_arbitrary_values_never_panic() {
     });
 }
 
-/// Applies a mutated batch of queue, waitlist and lottery commands before, at and long after the queue's
-/// opening, so that unusual values reach every phase.
+/// Mutates a batch of queue, waitlist and lottery commands. Applies it before the queue opens, when it opens
+/// and long afterwards, so that unusual values reach every phase of a sale.
 #[test]
 fn waiting_list_commands_with_arbitrary_values_never_panic() {
     let proposals = sample_waiting_lists::commands().into_iter().flatten().map(Proposal::new).collect();
@@ -105,8 +105,8 @@ fn event_block_decoder_never_panics() {
     });
 }
 
-/// The engine cannot verify that a restored order is the one that was archived, so it must not panic on an
-/// arbitrary order.
+/// Old orders are moved to archive files, and a command can restore one. The engine cannot verify that the
+/// restored order is the one that was archived, so it must not panic on an arbitrary order.
 #[test]
 fn restoring_an_arbitrary_order_never_panics() {
     let sample::ArchivedSample { shard, archived_orders, .. } = sample::archived_sample();
@@ -134,8 +134,8 @@ fn restoring_an_arbitrary_order_never_panics() {
     });
 }
 
-/// The decoder picks its allocation limit by input length. Valid input must decode even in the worst case:
-/// batches of the smallest command, just below and above each length at which the limit changes.
+/// The decoder picks its allocation limit by input length. Valid input must decode even in the worst case.
+/// That case is a batch of the smallest command, with a length near a point at which the limit changes.
 #[test]
 fn smallest_commands_decode_at_any_batch_length() {
     let smallest =
@@ -205,8 +205,7 @@ fn encoded_command_samples() -> Vec<Vec<u8>> {
     singles.chain([batch(Vec::new()), batch(all.clone())]).collect()
 }
 
-/// Commands that use every catalog field and variant added in state machine version 2 (the second version of the
-/// state machine).
+/// Returns commands that use every product catalog field and variant added in state machine version 2.
 fn catalog_commands() -> Vec<Command> {
     let metadata = Metadata::new([("city".to_owned(), "Köln".to_owned())].into()).expect("metadata");
     let (sku, description, image_url) =
@@ -266,7 +265,6 @@ fn catalog_shard() -> Shard {
     shard
 }
 
-/// A splitmix64 random number generator.
 struct SplitMix64(u64);
 
 impl SplitMix64 {
@@ -278,7 +276,8 @@ impl SplitMix64 {
     }
 
     fn next_byte(&mut self) -> u8 {
-        /// Small lengths, varint markers and their boundary values.
+        /// Byte values that are likely to expose decoder bugs: small lengths, varint markers and boundary
+        /// values.
         const INTERESTING: [u8; 10] = [0, 1, 2, 127, 128, 250, 251, 252, 253, 255];
         if self.next_below(2) == 0 {
             INTERESTING[self.next_below(10)]

@@ -1,6 +1,6 @@
-//! Checks a product whose stock is split into lanes, one per shard, against a model: the same product on one
-//! shard. Each buyer reserves from one fixed lane, the home lane. Whatever stock transfers between lanes are
-//! in progress, both must show the same product and give buyers the same results.
+//! Compares a product whose stock is split into lanes (one share per shard) with a model: the same product on
+//! a single shard. Each buyer always reserves from the same lane, the buyer's home lane. The split product
+//! and the model must look the same and give buyers the same results, even while stock moves between lanes.
 
 use engine::command::{ChangeStock, Confirm, Reserve, StockChange};
 use engine::lane::{LaneTerms, LaneTransfer, LaneUsage, LaneView, SyncLane};
@@ -34,12 +34,14 @@ enum Action {
         distance: u16,
         units: u64,
     },
-    /// Receives an earlier transfer, possibly again, and settles it if the flag is set.
+    /// Delivers an earlier transfer to its destination lane, possibly not for the first time. If the flag is
+    /// set, the source lane then marks the transfer as complete.
     Receive(Index, bool),
     Adjust(StockChange),
     Pause(bool),
     SetLimit(u32),
-    /// Delivers an earlier version of the terms to all lanes.
+    /// Delivers an earlier version of the sale terms (price, limits and so on) to the lanes other than lane
+    /// 0.
     Resync(Index),
     Reload(u16),
 }
@@ -68,10 +70,10 @@ struct LanesAndModel {
     product_id: ProductId,
     lanes: Vec<Shard>,
     model: Shard,
-    /// The lane and quantity of each granted reservation, by its number.
+    /// The lane and quantity of each granted reservation, indexed by reservation number.
     holds: Vec<(u16, u32)>,
     transfers: Vec<LaneTransfer>,
-    /// Lane 0's terms after each edit, oldest first.
+    /// The sale terms after each edit, oldest first. Lane 0 holds the authoritative copy of the terms.
     terms_history: Vec<LaneTerms>,
 }
 
@@ -139,8 +141,8 @@ impl LanesAndModel {
         self.edit(put(LANES), put(1));
     }
 
-    /// Edits the product as the gateway does: reports every lane's counts to lane 0, edits lane 0, and copies
-    /// its terms to the other lanes.
+    /// Edits the product as the server does: reports every lane's stock counts to lane 0, edits lane 0, and
+    /// copies lane 0's terms to the other lanes.
     fn edit(&mut self, command: Command, model_command: Command) {
         let reports = self.lane_views().iter().map(LaneUsage::from).collect();
         self.apply_to_lane(0, Command::ReportLanes(self.product_id.clone(), reports));

@@ -1,5 +1,5 @@
-//! Limits that take many commands to reach: idempotency keys per buyer, idempotency keys of operators,
-//! products per shard, and cursors into the payment provider's events per shard.
+//! Tests of a shard's limits that take many commands to reach, such as the maximum number of idempotency
+//! keys, products or reservation edits.
 
 use engine::command::{AdjustStock, Confirm, PutProduct, Reserve, SaveProduct};
 use engine::{
@@ -96,7 +96,7 @@ fn buyer_key_limit_refuses_instead_of_evicting() {
     let first_result = CommandSuccess::Reserved(reservation_id(0));
     assert_eq!(test_shard.send(Some(0), reserve("alice", 9_000, 1)), Outcome::Replayed(first_result));
 
-    // The limit does not affect requests without a key, other buyers or operators.
+    // Alice is at her key limit. That does not affect requests without a key, other buyers or operators.
     test_shard.execute(None, reserve("alice", 9_000, 1));
     // A hold can be cancelled even at the limit, and repeating the cancellation has the same result.
     test_shard.execute(Some(9_010), cancel(9_000));
@@ -107,13 +107,13 @@ fn buyer_key_limit_refuses_instead_of_evicting() {
     test_shard.execute(Some(9_001), reserve("bob", 9_001, 1));
     test_shard.execute(Some(9_002), adjust_stock(1));
 
-    // The two oldest records expire after a day, which frees two keys.
+    // Alice's two oldest idempotency records expire after a day, so she can use two new keys.
     test_shard.now = START_TIME.after(limits::RECORD_RETENTION);
     test_shard.execute(Some(9_003), reserve("alice", 9_003, 1));
     test_shard.execute(Some(9_004), cancel(9_003));
     assert_eq!(test_shard.send(Some(9_005), reserve("alice", 9_005, 1)), too_many_keys);
 
-    // A confirmation is accepted at the limit because the buyer has already paid.
+    // A payment confirmation is accepted even at the key limit, because the buyer has already paid.
     test_shard.execute(None, reserve("alice", 9_006, 1));
     test_shard.execute(Some(9_011), confirm(9_006));
     test_shard.execute(Some(9_011), confirm(9_006));
@@ -157,7 +157,8 @@ fn deadlines_work_at_maximum_log_time() {
     assert_eq!(test_shard.shard.next_deadline(), None);
 }
 
-/// With many buyers, a batch prefetches state for its commands. That must not change any outcome.
+/// A shard with many buyers loads the records that a batch needs into the CPU cache in advance. The outcomes
+/// must equal those of applying the commands one at a time.
 #[test]
 fn prefetching_does_not_change_outcomes() {
     const BUYERS: u32 = 20_000;

@@ -1,6 +1,7 @@
-//! Checks event consumers, and the events handed to the journal (the node's event files), against a model
-//! that keeps every event and one cursor per consumer. Sequences start under state machine version 1,
-//! where the state holds events too, and may activate version 2.
+//! Tests a shard's event consumers against a model that keeps every event and one cursor per consumer.
+//!
+//! The shard hands its events to a journal, which a real node stores in files. Each test starts under state
+//! machine version 1, where the shard's state also stores the events. Some tests then activate version 2.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,26 +31,28 @@ struct ShardAndModel {
 struct Consumer {
     cursor: u64,
     replay_count: u32,
-    /// The events after this sequence number must be in the journal. A replay may go further back.
+    /// The journal must contain the events after this sequence number. A replay can move `cursor` below it.
     journal_required_after: u64,
 }
 
 #[derive(Clone, Debug)]
 enum Action {
-    /// Produces this many events.
+    /// Adjusts the stock this many times. Each adjustment produces one event.
     Adjust(u8),
     Subscribe(u8),
-    /// Acknowledges this percentage of a consumer's pending events.
+    /// Acknowledges a percentage of a consumer's pending events. The fields are the consumer and the
+    /// percentage.
     Acknowledge(u8, u64),
-    /// Acknowledges all events, with the replay count from before the consumer's last replay.
+    /// Acknowledges all events with an outdated replay count, as if sent before the consumer's last replay.
     AcknowledgeLate(u8),
-    /// Moves a consumer's cursor to this percentage of all events.
+    /// Moves a consumer's cursor to a percentage of all events. The fields are the consumer and the
+    /// percentage.
     Replay(u8, u64),
     Unsubscribe(u8),
-    /// Activates state machine version 2, in one batch with an event before and after it.
+    /// Activates state machine version 2, in a batch that has one event before and one after the activation.
     UpgradeStateMachineToV2,
-    /// Restarts from a snapshot. Under state machine version 1, the journal is lost too, as on a node of the last
-    /// release.
+    /// Restarts from a snapshot. Under state machine version 1 it also clears the journal, to imitate a node
+    /// of the previous release.
     Reload,
 }
 
@@ -71,7 +74,7 @@ impl ShardAndModel {
         applied.outcomes
     }
 
-    /// Returns the number of events written.
+    /// Moves the shard's new events to the journal, and returns their number.
     fn write_journal(&mut self) -> usize {
         let events = take_journal_events(&mut self.shard);
         self.journal.extend(events.iter().map(|event| (event.sequence, event.clone())));
@@ -228,8 +231,8 @@ proptest! {
     }
 }
 
-/// Under state machine version 1, the outbox (the events kept in the state) exceeds its size limit. It must drop the
-/// same events as replicas of the last release do, while the journal keeps them all.
+/// Under state machine version 1, the outbox (the events kept in the state) has a size limit. A full outbox
+/// must drop the same events as it did in the previous release, while the journal keeps them all.
 #[test]
 fn full_outbox_drops_events_from_the_state_but_not_from_the_journal() {
     let mut system = ShardAndModel::new();

@@ -23,8 +23,11 @@ use crate::fixtures::{
 
 pub(crate) const SHARD: ShardId = ShardId(3);
 
-/// Returns a shard with grouped, paused and scheduled products; held, paying and final reservations; orders
-/// with and without payment; refunds; an adjustment; and idempotency records for all of these.
+/// Returns a shard that contains:
+/// - products that share a purchase limit, a paused product and a product whose sale has not opened;
+/// - reservations that are held, being paid or finished;
+/// - orders with and without a payment, refunds and a stock adjustment;
+/// - idempotency records for all of these.
 pub(crate) fn base_shard() -> Shard {
     let mut shard = Shard::new(SHARD);
     for (number, command) in (0_u32..).zip(base_commands()) {
@@ -34,8 +37,8 @@ pub(crate) fn base_shard() -> Shard {
     shard
 }
 
-/// Returns [`shard`] plus provider payments in various stages: queued, requiring action, processing,
-/// unsettled and retried, authorized, and captured with refunds.
+/// Returns [`base_shard`] plus card payments in various stages: queued, requiring action, processing, retried
+/// while the first attempt awaits cancellation, authorized, and captured with refunds.
 pub(crate) fn shard_with_payments() -> Shard {
     let mut shard = base_shard();
     for (number, command) in (100_u32..).zip(payment_commands()) {
@@ -47,7 +50,7 @@ pub(crate) fn shard_with_payments() -> Shard {
     shard
 }
 
-/// Returns the commands that [`shard_with_payments`] applies on top of [`shard`].
+/// Returns the commands that [`shard_with_payments`] applies on top of [`base_shard`].
 pub(crate) fn payment_commands() -> Vec<Command> {
     let decline_code = || parse_valid("insufficient_funds");
     let refund_id = |number| RefundId::new(SHARD, START_TIME.0, number);
@@ -80,9 +83,9 @@ pub(crate) fn payment_commands() -> Vec<Command> {
     commands
 }
 
-/// Returns [`shard`] under state machine version 2, plus edited holds, a return, a partial capture, a
-/// reduced refund and a dispute. It also has a refund made directly at the provider, a pending read of a
-/// payment, and a position in the provider's event list.
+/// Returns [`base_shard`] upgraded to state machine version 2, plus edited reservations, returned units, a
+/// partial capture, a reduced refund and a dispute. It also has a refund made directly at the payment
+/// provider, a pending request to re-read a payment, and a cursor into the provider's event list.
 pub(crate) fn shard_with_checkout() -> Shard {
     let mut shard = base_shard();
     for (number, command) in
@@ -141,8 +144,8 @@ pub(crate) fn checkout_commands() -> Vec<Command> {
     commands
 }
 
-/// Returns [`shard`] plus a consumer with unacknowledged events and an archived product, under state machine version
-/// 1.
+/// Returns [`base_shard`] plus an archived product and an event consumer with unacknowledged events. The
+/// shard stays at state machine version 1.
 pub(crate) fn shard_with_outbox() -> Shard {
     let mut shard = base_shard();
     let commands = [
@@ -155,14 +158,14 @@ pub(crate) fn shard_with_outbox() -> Shard {
     shard
 }
 
-/// A shard with archive files, a restored order, an erased buyer and an event consumer whose cursor was moved
-/// back.
+/// A shard that has moved old orders to archive files and restored some of them to memory. It also has a
+/// buyer whose data was erased, and an event consumer whose cursor was moved back.
 pub(crate) struct ArchivedSample {
-    /// `take_event_blocks` has not been called on it.
+    /// The shard still has its events, because `take_event_blocks` has not been called.
     pub(crate) shard: Shard,
-    /// One command of each kind that archives, restores, erases or replays.
+    /// The applied commands that archive or restore orders, erase a buyer or replay events.
     pub(crate) commands: Vec<Command>,
-    /// The orders that are still archived.
+    /// A restore command for each order that is still archived.
     pub(crate) archived_orders: Vec<RestoreOrder>,
 }
 
@@ -204,8 +207,8 @@ pub(crate) fn archived_sample() -> ArchivedSample {
     ArchivedSample { archived_orders: files.restore_commands(&shard), shard, commands }
 }
 
-/// Sells a product through the provider. Order 31 gets metadata, a SKU, charges, refunds, a return and a
-/// dispute.
+/// Returns commands that sell a product by card and then archive three products. Order 31 gets metadata, a
+/// SKU, a shipping charge, refunds, a returned unit and a dispute.
 fn sales_to_archive() -> Vec<Command> {
     let (order, refund_id) = (OrderId::new(SHARD, START_TIME.0, 31), RefundId::new(SHARD, START_TIME.0, 31));
     let metadata = Metadata::new([("seat".to_owned(), "12A".to_owned())].into()).expect("valid metadata");
@@ -276,7 +279,7 @@ fn observed_payment(order: OrderId) -> ObservedPayment {
     ObservedPayment { order, captured_amount: 300, refunds: vec![refund], disputes: vec![dispute] }
 }
 
-/// Returns the commands that build [`shard`].
+/// Returns the commands that build [`base_shard`].
 pub(crate) fn base_commands() -> Vec<Command> {
     vec![
         INIT_SHARD,

@@ -1,4 +1,4 @@
-//! A sample shard with queues, waitlists and draws (lotteries).
+//! Builds a sample shard with a queue, waitlists and a lottery draw, for fuzz and compatibility tests.
 
 use engine::waiting_lists::{
     JoinRequest, QueuePatch, QueueSettings, SaleMode, WaitingListCommand, WaitingListName,
@@ -14,8 +14,8 @@ use crate::sample::SHARD;
 /// When the queue opens and the draw closes.
 pub(crate) const OPENS_AT: UnixMillis = UnixMillis(START_TIME.0 + 60_000);
 
-/// Returns the commands to apply at [`START_TIME`], and those to apply at [`OPENS_AT`]. They use every variant of
-/// [`WaitingListCommand`].
+/// Returns the commands to apply at [`START_TIME`], and those to apply at [`OPENS_AT`]. They use every
+/// variant of [`WaitingListCommand`].
 pub(crate) fn commands() -> [Vec<Command>; 2] {
     let join = |buyer, request| waiting_list_command(WaitingListCommand::Join(parse_valid(buyer), request));
     let join_queue = |buyer| join(buyer, JoinRequest::Queue(parse_valid("queue")));
@@ -84,7 +84,7 @@ pub(crate) fn commands() -> [Vec<Command>; 2] {
     [before, after]
 }
 
-/// Returns a shard in the middle of a sale. `take_event_blocks` has not been called on it.
+/// Returns a shard in the middle of a sale. The shard still holds all the events that it has emitted.
 pub(crate) fn shard() -> Shard {
     let [before, after] = commands();
     let mut shard = Shard::new(SHARD);

@@ -1,5 +1,5 @@
-//! Loading a corrupt, truncated, reordered or foreign snapshot returns an error or an identical state, and
-//! never panics.
+//! Tests shard snapshots. Loading a snapshot that is corrupt, truncated, reordered or from another shard must
+//! return an error or the original state, and must never panic.
 
 use engine::command::{InitShard, Reserve, UpgradeStateMachine};
 use engine::lists::{self, ListFilter, ShardLists};
@@ -148,7 +148,7 @@ fn missing_repeated_and_swapped_chunks_are_errors() {
 #[test]
 fn duplicate_records_are_detected_after_their_last_chunk() {
     let chunks = snapshot_chunks(&shard());
-    // The tags of the sections of buyers, reservations and orders.
+    // A chunk's second byte tags the kind of record that it holds: 2 is buyers, 3 reservations and 4 orders.
     for tag in [2, 3, 4] {
         let index = chunks.iter().position(|chunk| chunk[1] == tag).expect("the sample has every kind");
         let mut repeated = chunks.clone();
@@ -163,8 +163,8 @@ fn duplicate_records_are_detected_after_their_last_chunk() {
     assert_eq!(load(&chunks).err(), Some(Error::DuplicateId));
 }
 
-/// Returns a proposal that orders a free unit, with ids and an idempotency key derived from `number`. A
-/// buyer's second order exceeds the limit.
+/// Returns a proposal that orders one unit of a product that costs nothing. Its ids and idempotency key are
+/// derived from `number`. The product is limited to one unit per buyer, so a buyer's second order is refused.
 fn order_proposal(number: u32, buyer: u32) -> Proposal {
     let reserve = reserve_one_unit(number.into(), "free", &format!("buyer-{buyer}"));
     proposal(Some(number), Command::Reserve(Reserve { order_immediately: true, ..reserve }))
@@ -183,8 +183,8 @@ fn shard_with_orders(count: u32) -> Shard {
 }
 
 /// A shard that is loaded from a snapshot builds its indexes in bulk, and must behave like the original. The
-/// test uses enough orders that each kind of record spans several chunks, and each index partition has
-/// several entries.
+/// test uses enough orders that each kind of record spans several chunks. The indexes are partitioned, and
+/// each partition also gets several entries.
 #[test]
 fn indexes_built_in_bulk_answer_like_those_built_by_commands() {
     const ORDERS: u32 = 7_000;
@@ -194,7 +194,7 @@ fn indexes_built_in_bulk_answer_like_those_built_by_commands() {
             [Query::Reservation(reservation_id(number), None), Query::Order(order_id(number), None)]
         });
         let responses = Vec::from_iter(queries.map(|query| shard.query(&query)));
-        // A retry, a known buyer with a new key, and a new buyer.
+        // For each order, send a retry, a new request by the same buyer, and a request by a new buyer.
         let attempts = (0..ORDERS).flat_map(|n| {
             [order_proposal(n, n), order_proposal(ORDERS + n, n), order_proposal(2 * ORDERS + n, ORDERS + n)]
         });

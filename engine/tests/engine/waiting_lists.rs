@@ -1,5 +1,5 @@
-//! Tests queues, waitlists and draws (lotteries) that have more work than fits in one batch. Also tests the
-//! fairness of the shuffle, which orders the buyers who join a queue before it opens.
+//! Tests queues, waitlists and lottery draws whose work does not fit in one batch of commands. Also tests the
+//! fairness of the shuffle that orders the buyers who join a queue before it opens.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -52,7 +52,8 @@ impl TestShard {
         &mut self,
         commands: impl IntoIterator<Item = Command>,
     ) -> ApplyOutput {
-        // A batch's work budget grows with the time since the last batch. This delay gives the maximum.
+        // A shard limits the waiting list work that it does per batch. The limit grows with the time since
+        // the last batch, and this delay makes it reach its maximum.
         self.now = self.now.after(DurationMillis(20));
         let observe = |shard: &Shard| {
             (shard.state_hash(), shard.next_deadline(), shard.next_purge_time(), shard.waiting_list_tasks())
@@ -133,7 +134,8 @@ fn shuffle(seed: u128) -> Command {
     waiting_list_command(WaitingListCommand::Shuffle { queue: 0, seed: seed.to_le_bytes() })
 }
 
-/// Returns a shop at the opening of a paused queue that `buyers` buyers joined early.
+/// Returns a shard whose queue is paused and has just reached its opening time. `buyers` buyers joined the
+/// queue before that time.
 fn shard_at_queue_opening(buyers: u32) -> TestShard {
     let settings = QueueSettings { opens_at: Some(OPENS_AT), paused: true, ..queue_settings(MANY_BUYERS) };
     let mut test_shard =
@@ -181,7 +183,8 @@ fn large_queue_is_shuffled_admitted_and_purged_over_several_batches() {
     events.extend(test_shard.apply_until_idle());
     assert!(buyers_with_status(EntryStatus::Admitted, &events).iter().eq(order.values()));
 
-    // An admission is unusable from its deadline on, even before the step that ends it.
+    // An admitted buyer cannot reserve after the admission's deadline, even if the shard has not yet
+    // processed the expiry.
     test_shard.now = test_shard.now.after(test_shard.queue_view().settings.admission_duration);
     let last = Command::Reserve(reserve_one_unit(1, "x", &buyer(MANY_BUYERS)));
     assert!(matches!(
@@ -359,7 +362,7 @@ fn large_draw_is_allocated_in_parts_and_purged() {
     assert_eq!(buyers_with_status(EntryStatus::Won, &events), ranked[..1_500]);
     assert_eq!(buyers_with_status(EntryStatus::Lost, &events), ranked[1_500..]);
 
-    // No winner pays, so the next in the ranking get offers.
+    // No winner pays, so the winners' units are offered to the next buyers in the ranking.
     test_shard.now = test_shard.now.after(DurationMillis::from_secs(600));
     assert_eq!(
         buyers_with_status(EntryStatus::Offered, &test_shard.apply_until_idle()),

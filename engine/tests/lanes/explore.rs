@@ -1,4 +1,4 @@
-//! Depth-first search over all reachable states of a [`SystemState`].
+//! Explores every reachable state of a model of stock transfers between shards, by depth-first search.
 
 use std::collections::BTreeMap;
 
@@ -26,8 +26,8 @@ impl ExplorationStats {
         }
     }
 
-    /// Asserts the maximum granted and refused counts, and that the search covered transfers and over 100
-    /// states.
+    /// Asserts the maximum numbers of granted and refused buyers. Also asserts that the search was not
+    /// trivial: it must have seen a stock transfer and more than 100 states.
     #[track_caller]
     pub(crate) fn assert_outcomes(&self, max_granted: usize, max_refused: usize) {
         assert_eq!((self.max_granted, self.max_refused), (max_granted, max_refused), "{self:?}");
@@ -38,8 +38,8 @@ impl ExplorationStats {
 /// Explores every reachable state of a scenario.
 ///
 /// # Panics
-/// Panics if an invariant is violated or a state cannot reach a final state. The message lists the moves that
-/// lead there.
+/// Panics if a state violates an invariant or cannot reach a final state. The message lists the transitions
+/// that lead to that state.
 pub(crate) fn explore(scenario: &Scenario) -> ExplorationStats {
     let mut stats = ExplorationStats::default();
     let mut graph = StateGraph::default();
@@ -73,7 +73,7 @@ pub(crate) fn explore(scenario: &Scenario) -> ExplorationStats {
 #[derive(Default)]
 struct StateGraph {
     indexes: BTreeMap<String, usize>,
-    /// The state and move from which each state was first reached.
+    /// For each state, the previous state and the transition by which it was first reached.
     parents: Vec<Option<(usize, Transition)>>,
     predecessors: Vec<Vec<usize>>,
     final_states: Vec<usize>,
@@ -92,7 +92,7 @@ impl StateGraph {
         (index, index == next)
     }
 
-    /// Returns the moves that lead to a state.
+    /// Returns the transitions that lead from the initial state to the state `index`.
     fn path(&self, mut index: usize) -> Vec<Transition> {
         let mut path = Vec::new();
         while let Some((previous, step)) = self.parents[index] {

@@ -1,9 +1,9 @@
-//! Exhaustive model checking of stock that is split into lanes, one per shard. Each buyer reserves from one
-//! fixed lane, the home lane. A coordinator moves units between the lanes.
+//! Exhaustive model checking of a product whose stock is split into lanes, one per shard. Each buyer reserves
+//! from one fixed lane, the home lane. A coordinator task moves units between the lanes.
 //!
-//! Explores every interleaving of a small configuration, including lost responses and a change of
-//! coordinator. In every state, units are conserved and not oversold, and a final state is reachable. A buyer
-//! is refused as sold out only if too few units were available at some instant during the request.
+//! Each test explores every interleaving of a small scenario, including lost responses and a coordinator
+//! failover. In every state, units must be conserved and not oversold, and a final state must be reachable. A
+//! buyer may be refused as sold out only if too few units were available at some instant during the request.
 
 mod explore;
 #[allow(dead_code, reason = "this test uses only some of the fixtures")]

@@ -24,8 +24,8 @@ fn lane_views(available: &[u64]) -> Vec<Option<LaneView>> {
     (0..).zip(available).map(view).collect()
 }
 
-/// Returns each lane's available units after one round. A demand is `(lane, quantity, extra)`: the lane's
-/// first waiting request needs `first_request_units` units, and the requests behind it can use `other_request_units` more.
+/// Returns each lane's available units after one round. Each demand describes the requests that wait at one
+/// lane, as `(lane, units for the first request, units for the other requests)`.
 fn available_after_round(available: &[u64], demands: &[(u16, u64, u64)]) -> Vec<u64> {
     let demands = Vec::from_iter(demands.iter().map(|&(lane, first_request_units, other_request_units)| {
         LaneDemand { lane, first_request_units, other_request_units }
@@ -60,7 +60,8 @@ fn demands_are_served_in_order_and_share_the_rest() {
     assert_eq!(available_after_round(&[13, 0, 0, 0], &[(1, 1, 99), (2, 1, 99), (3, 1, 2)]), [0, 5, 5, 3]);
 }
 
-/// The bound is an upper bound on the total available stock, which justifies a sold-out refusal.
+/// The stock bound is an upper limit on the units available in all lanes. A request for more units than the
+/// bound can be refused as sold out.
 #[test]
 fn unreachable_lane_prevents_stock_bound_but_not_transfers() {
     let (mut rebalancer, mut lanes) = (Rebalancer::new(parse_valid("shoe")), lane_views(&[1, 0, 0]));

@@ -1,8 +1,8 @@
 //! The system whose states the tests explore: one product, a few buyers and a coordinator.
 //!
 //! The product's stock is split into lanes, one per shard. Each buyer reserves from one fixed lane, the home
-//! lane. If that lane has too few units, the coordinator reads all lanes and runs the rebalancer, which
-//! transfers units between lanes or finds that the product is sold out.
+//! lane. If that lane has too few units, the coordinator reads all lanes and runs the [`Rebalancer`]. The
+//! rebalancer either plans transfers of units between lanes or finds that the product is sold out.
 
 use std::rc::Rc;
 
@@ -17,7 +17,8 @@ use crate::fixtures::{
 };
 
 const PRODUCT: &str = "shoe";
-/// Maximum transfers in one explored sequence of moves. More would mean that units bounce between lanes.
+/// Maximum transfers in one explored sequence of transitions. More would mean that units bounce between
+/// lanes.
 const TRANSFERS_MAX: u64 = 16;
 
 /// The stock, lanes, buyers and fault budget of one exploration.
@@ -26,7 +27,7 @@ pub(crate) struct Scenario {
     pub(crate) stock: u64,
     pub(crate) lanes: u16,
     pub(crate) buyers: Vec<BuyerPlan>,
-    /// The total number of proposal responses that may be lost.
+    /// The total number of responses to transfer commands that may be lost.
     pub(crate) lost_responses: u8,
     /// The total number of times that a new coordinator may take over.
     pub(crate) failovers: u8,
@@ -37,7 +38,7 @@ pub(crate) struct Scenario {
 pub(crate) struct BuyerPlan {
     pub(crate) home_lane: u16,
     pub(crate) quantity: u32,
-    /// Whether the buyer cancels the hold afterwards.
+    /// Whether the buyer cancels the reservation after it is granted.
     pub(crate) cancels: bool,
 }
 
@@ -60,7 +61,7 @@ enum BuyerState {
 pub(crate) enum Transition {
     /// The buyer with this index takes its next step.
     Buyer(usize),
-    /// The coordinator reads this lane. The first read starts a round.
+    /// The coordinator reads this lane. If no [`ReadRound`] is in progress, this starts one.
     Read(u16),
     /// The transfer with this index takes its next step.
     Transfer(usize),
@@ -169,14 +170,14 @@ impl SystemState {
                 .filter(|_| self.lost_responses_left > 0)
                 .map(Transition::LoseResponse),
         );
-        // At any other time, a failover only repeats reads.
+        // A failover is explored only during a transfer. At any other time, it would only repeat reads.
         transitions.extend(
             (self.failovers_left > 0 && !self.pending_transfers.is_empty()).then_some(Transition::Failover),
         );
         transitions
     }
 
-    /// Applies a move and checks the invariants.
+    /// Applies a transition and checks the invariants.
     ///
     /// # Errors
     /// Returns a description of the violated invariant.
@@ -251,7 +252,8 @@ impl SystemState {
         };
     }
 
-    /// Reads a lane. After the last read of a round, refuses buyers and starts transfers as planned.
+    /// Reads a lane. After the last read of a round, carries out the rebalancer's plan: refuses buyers if the
+    /// product is sold out, and starts transfers.
     fn read_lane(&mut self, lane: u16) -> Result<(), String> {
         let (started, lane) = (self.round.take(), usize::from(lane));
         let mut round = started.unwrap_or_else(|| ReadRound {
@@ -344,8 +346,8 @@ fn product_id() -> ProductId {
     parse_valid(PRODUCT)
 }
 
-/// Returns the view of the shard's lane with the stock version set to 0. No decision depends on the version,
-/// and without it more sequences of moves lead to the same state.
+/// Returns the view of the shard's lane with the stock version set to 0. No decision depends on the version.
+/// Clearing it makes more states equal, so the tests have fewer states to explore.
 fn lane_view(shard: &Shard) -> LaneView {
     let mut view = shard.lane_view(&product_id()).expect("the lane exists");
     view.stock.version = 0;

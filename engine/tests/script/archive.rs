@@ -1,5 +1,5 @@
-//! The script steps that write and read archive files, as a node does. These files hold the orders of
-//! finished sales.
+//! The steps of the engine's test scripts that write and read archive files, as a node does. These files hold
+//! the orders of finished sales.
 
 use std::collections::BTreeMap;
 
@@ -56,7 +56,7 @@ impl Archiver {
         }
     }
 
-    /// Formats the manifest, then the archived orders with their refunds.
+    /// Formats the shard's list of archive files, then the archived orders with their refunds.
     pub(crate) fn describe(&self, shard: &Shard) -> Vec<String> {
         let mut lines = vec![format!("generation {}", shard.archive_manifest().generation())];
         lines.extend(shard.archive_manifest().files().map(|file| {

@@ -1,8 +1,8 @@
-//! Time syntax: `12:00:00.000`, or `12:00:00+1d` for the next day.
+//! Parses and formats the times in test scripts: `12:00:00.000`, or `12:00:00+1d` for the next day.
 
 use engine::{DurationMillis, UnixMillis};
 
-/// Friday, 27 November 2026, midnight.
+/// The start of a script's first day, in Unix milliseconds: midnight UTC on 27 November 2026.
 const DAY_ZERO_MS: u64 = 1_795_737_600_000;
 const DAY_MS: u64 = 86_400_000;
 

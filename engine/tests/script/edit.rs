@@ -1,4 +1,5 @@
-//! Parses edits of held reservations: `edit r1 by alice quantity 2`, `edit r1 charge shipping 4.95`.
+//! Parses the test script command that edits an unpaid reservation, such as `edit r1 by alice quantity 2` or
+//! `edit r1 charge shipping 4.95`.
 
 use engine::{AmountLimits, ChargeKind, ChargeLine, EditReservation, MetadataPatch};
 

@@ -1,6 +1,7 @@
-//! Short names for ids: `r1` is a reservation, `o1` an order, `f1` a refund, `t1` a return and `a1` an
-//! adjustment. The shard generates ids itself for waitlist offers and for the winners of a draw (lottery).
-//! Those ids are numbered from 101, in order of appearance.
+//! Converts between ids and the short names that test scripts use for them: `r1` is a reservation, `o1` an
+//! order, `f1` a refund, `t1` a return and `a1` a stock adjustment. When the shard reserves units for a
+//! waitlisted buyer or a lottery winner, it generates the id itself. Such ids are numbered from 101, in order
+//! of appearance.
 
 use std::cell::RefCell;
 
@@ -13,7 +14,7 @@ const ID_TIMESTAMP_MS: u64 = 1_795_737_600_000;
 const FIRST_GENERATED_NUMBER: usize = 101;
 
 thread_local! {
-    /// The generated ids of the script that runs on this thread.
+    /// The ids that the shard has generated so far in the script that runs on this thread.
     static GENERATED_IDS: RefCell<Vec<[u8; 16]>> = const { RefCell::new(Vec::new()) };
 }
 

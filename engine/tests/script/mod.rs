@@ -1,4 +1,5 @@
-//! Parses golden scripts and runs them against a shard.
+//! Parses the scripts of golden tests and runs them against a shard. A script lists commands and their
+//! expected output.
 
 mod archive;
 mod clock;

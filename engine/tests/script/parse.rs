@@ -1,4 +1,4 @@
-//! Parses the commands and queries of a script.
+//! Parses the lines of a text test script into commands and queries for a shard.
 
 use engine::command::{
     AbandonCheckout, AbandonPayment, AcknowledgeEvents, AdjustStock, Cancel, CasRegister, ChangeGroup,
@@ -20,14 +20,16 @@ use crate::fixtures::{parse_valid, reserve_one_unit, sale_terms, usd};
 /// A parsed command and its options.
 pub(crate) struct ParsedCommand {
     pub(crate) proposal: Proposal,
-    /// The idempotency scope, if any. The fingerprint is computed when the command is sent.
+    /// The idempotency key with its sender and route, if the line has a key. The script runner derives
+    /// `proposal.key_fingerprint` from it.
     pub(crate) scope: Option<IdempotencyScope>,
-    /// The batch's state machine version.
+    /// The state machine version under which the command is applied.
     pub(crate) state_machine_version: u16,
 }
 
-/// Parses a command with its idempotency key, deadline and state machine version. A `put` lists only the changed
-/// fields, so it starts from the product in `shard`, or from a new product that opens at `now`.
+/// Parses a command with its idempotency key, deadline and state machine version. A `put` line lists only the
+/// product fields that change. The other fields come from the product in `shard`, or from a default product
+/// whose sale opens at `now`.
 pub(crate) fn parse_request(
     line: &str,
     shard: &Shard,
@@ -238,7 +240,7 @@ pub(crate) fn parse_reserve(words: &mut Tokenizer<'_>) -> (Reserve, Option<Payme
     (reserve, params)
 }
 
-/// Returns the default order id for a reservation: `o7` for `r7`.
+/// Returns the default order id for a reservation. Scripts name reservation 7 `r7`, and its order `o7`.
 fn default_order_id(reservation: ReservationId) -> OrderId {
     id_names::parse_order_id(&id_names::reservation_name(reservation).replace('r', "o")).expect("a name")
 }

@@ -1,4 +1,4 @@
-//! Formats engine values as script output.
+//! Formats engine values as the text that script-driven tests compare with their expected output.
 
 use std::fmt::{Debug, Display};
 
@@ -145,7 +145,7 @@ fn format_payment(view: &PaymentView) -> String {
     text
 }
 
-/// Formats a pending provider task.
+/// Formats a pending call to the payment provider.
 pub(crate) fn format_task(task: &PaymentTask) -> String {
     let step = match &task.step {
         PaymentTaskStep::Start => "begin".into(),
@@ -301,7 +301,8 @@ fn format_catalog_data(sku: Option<&str>, metadata: &engine::Metadata) -> String
 
 pub(crate) fn format_refund(view: &RefundView) -> String {
     let restock = if view.restock { ", units back on sale" } else { "" };
-    // A refund made directly at the provider has a hash as its id, so it has no script name.
+    // Test scripts give ids short names. A refund made directly at the payment provider has no such name,
+    // because its id is a hash.
     let id = if *view.is_made_at_provider { "outside refund".into() } else { id_names::refund_name(view.id) };
     let order = id_names::order_name(view.order);
     let error = format_optional(", ", view.error.as_ref());

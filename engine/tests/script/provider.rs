@@ -1,5 +1,6 @@
-//! Parses the script steps about the payment provider: a task's report of a provider call (`report r1 try 2
-//! declined no-money`), and a provider event (`webhook r1 event evt-1`).
+//! Parses the test script steps that concern the payment provider. One kind reports the result of a provider
+//! call (`report r1 try 2 declined no-money`). The other delivers a provider event (`webhook r1 event
+//! evt-1`).
 
 use engine::RefundId;
 use engine::command::{PaymentChanged, ProviderEvent};
@@ -9,8 +10,8 @@ use engine::view::{Dispute, RefundStatus};
 use super::tokenizer::Tokenizer;
 use crate::fixtures::{START_TIME, parse_valid};
 
-/// Parses a task report. By default it refers to the first payment attempt and covers all provider events so
-/// far.
+/// Parses the report of a provider call's result. By default, the report is for the first payment attempt,
+/// and marks all provider events so far as seen.
 pub(crate) fn parse_task_report(words: &mut Tokenizer<'_>) -> PaymentTaskReport {
     let reservation = words.parse_reservation_id();
     let (mut attempt, mut last_seen_event, mut parsed) = (1, u64::MAX, None);
@@ -79,7 +80,7 @@ fn parse_provider_result(word: &str, words: &mut Tokenizer<'_>) -> Option<Provid
     Some(result)
 }
 
-/// Parses `re-1 5.00 succeeded`.
+/// Parses a refund's provider id, amount and status, such as `re-1 5.00 succeeded`.
 fn parse_observed_refund(own_refund_id: Option<RefundId>, words: &mut Tokenizer<'_>) -> ObservedRefund {
     let (id, amount) = (words.parse("the provider's refund"), words.parse_amount());
     let status = words.parse_with("pending, succeeded or failed", |word| match word {
@@ -92,7 +93,7 @@ fn parse_observed_refund(own_refund_id: Option<RefundId>, words: &mut Tokenizer<
     ObservedRefund { id, own_refund_id, amount, status, error }
 }
 
-/// Parses `dp-1 needs_response`.
+/// Parses a dispute's id and status, such as `dp-1 needs_response`.
 fn parse_dispute(amount: u64, words: &mut Tokenizer<'_>) -> Dispute {
     let (id, status) = (words.parse("a dispute"), words.parse("a status"));
     Dispute {
@@ -105,7 +106,7 @@ fn parse_dispute(amount: u64, words: &mut Tokenizer<'_>) -> Dispute {
     }
 }
 
-/// Parses `r1 pi-1 evt-1`.
+/// Parses the ids of a reservation, a payment intent and an event, such as `r1 pi-1 evt-1`.
 pub(crate) fn parse_payment_changed(words: &mut Tokenizer<'_>) -> PaymentChanged {
     PaymentChanged {
         reservation: words.parse_reservation_id(),

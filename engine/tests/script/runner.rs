@@ -1,11 +1,10 @@
-//! Runs a script line by line and records the output.
+//! Runs a golden test script, in which each unindented command is followed by its indented output.
 
 use std::path::Path;
 
 use super::session::ScriptSession;
 
-/// Runs the steps in `text` and returns the script with fresh output. The existing output (indented lines) is
-/// discarded.
+/// Runs the commands in `text`, and returns the script with the recorded output replaced by the new output.
 pub(crate) fn run(path: &Path, text: &str, mut session: ScriptSession) -> String {
     let mut result = String::new();
     let mut batch = Vec::new();

@@ -1,4 +1,4 @@
-//! The shard and clock that a script runs against.
+//! Runs the steps of a text-based test script against one shard with a simulated clock.
 
 use std::collections::BTreeMap;
 
@@ -17,14 +17,15 @@ use crate::fixtures::{
     ApplyOutput, INIT_SHARD, apply_batch, reload_from_snapshot, snapshot_contains, take_journal_events,
 };
 
-/// A shard, its clock, and the stock and tasks last printed, so that only changes are shown.
+/// The state of a running script. It remembers the stock and payment tasks that it last printed, so that it
+/// prints only changes.
 pub(crate) struct ScriptSession {
     shard: Shard,
     now: UnixMillis,
     printed_stock: BTreeMap<ProductId, Stock>,
     printed_tasks: BTreeMap<ReservationId, Vec<String>>,
-    /// The shard's events by sequence number. A real node keeps them outside the shard, as it does the order
-    /// archive and the statistics.
+    /// The shard's events by sequence number. The shard does not keep events, archived orders or statistics
+    /// itself, so this field and the next two store them, as a real node would.
     journal: BTreeMap<u64, Event>,
     archiver: Archiver,
     stats: BTreeMap<ProductId, SalesStats>,
@@ -33,7 +34,7 @@ pub(crate) struct ScriptSession {
 }
 
 impl ScriptSession {
-    /// Creates an initialized shard at 12:00:00.
+    /// Creates a session with an initialized shard and the clock at 12:00:00.
     pub(crate) fn new() -> ScriptSession {
         id_names::reset_generated_ids();
         let now = clock::parse_time("12:00:00").expect("a time");
@@ -51,7 +52,7 @@ impl ScriptSession {
         session
     }
 
-    /// Creates a world that reloads its shard from a snapshot before every step.
+    /// Creates a session that reloads its shard from a snapshot before every step.
     pub(crate) fn with_reloads() -> ScriptSession {
         ScriptSession { reloads_before_each_step: true, ..ScriptSession::new() }
     }
@@ -222,8 +223,8 @@ impl ScriptSession {
         lines
     }
 
-    /// If the batch is a single queue, waitlist or draw (lottery) command that the leader can answer without
-    /// proposing it, returns that answer.
+    /// Returns the response that a leader would give without writing `batch` to the Raft log, if there is
+    /// one. That is possible only for a single queue, waitlist or lottery command.
     fn unlogged_response(&self, batch: &Batch) -> Option<Result<ShardResponse, Refusal>> {
         let [Proposal { command: Command::WaitingList(command), key_fingerprint: None, .. }] =
             &batch.proposals[..]
@@ -241,7 +242,7 @@ impl ScriptSession {
         assert_eq!(payments.alarms.counts(), self.shard.alarms(), "every alarm is listed");
     }
 
-    /// Formats a product's payment counts and open alarms.
+    /// Formats a product's payment counts and its alarms (payments that need an operator's attention).
     fn format_payments(&self, product: &ProductId) -> Vec<String> {
         let snapshot = self.shard.snapshot();
         let mut lines: Vec<String> = snapshot
@@ -253,7 +254,7 @@ impl ScriptSession {
         lines
     }
 
-    /// Formats all tasks, reading one reservation's tasks per page.
+    /// Formats all pending payment tasks, reading one reservation's tasks per page.
     fn format_tasks(&self) -> Vec<String> {
         let mut lines = Vec::new();
         let mut after = None;
@@ -272,7 +273,7 @@ impl ScriptSession {
         lines
     }
 
-    /// Formats the task changes that the shard reports, and asserts that they account for all pending tasks.
+    /// Formats the changes to payment tasks that the shard reports, and asserts that it omitted no change.
     fn format_changed_tasks(&mut self) -> Vec<String> {
         let mut lines = Vec::new();
         for saga in self.shard.take_changed_tasks() {

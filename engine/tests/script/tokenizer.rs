@@ -1,4 +1,4 @@
-//! The tokenizer for script lines.
+//! Splits a step (one line of a golden test script) into words, and parses the words into engine types.
 
 use std::str::FromStr;
 

@@ -1,5 +1,5 @@
-//! Parses and formats the commands and views of "access": the queues, waitlists and draws (lotteries) that
-//! decide which buyers may reserve.
+//! Parses test script commands for queues, waitlists and draws (lotteries), and formats the results. These
+//! waiting lists decide which buyers may reserve.
 
 use engine::waiting_lists::{
     BeaconRound, DrawContents, DrawSettings, DrawView, EntryView, JoinRequest, QueuePatch, QueueSettings,

@@ -1,4 +1,5 @@
-//! Child process that opens many streams and reports when a change has reached all of them.
+//! The benchmark's client process. It opens many server-sent event streams of one product's stock, and
+//! reports when a stock change has reached all of them.
 
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -13,8 +14,8 @@ const CONNECT_CONCURRENCY: usize = 256;
 /// Connections per source address. One address has only about 28,000 ephemeral ports per destination.
 const CONNECTIONS_PER_ADDRESS: u64 = 10_000;
 
-/// Opens `count` streams to `address`. Prints a line when all are open. Then, for each new reservation,
-/// prints the time at which the last stream received it.
+/// Opens `count` streams to `address`. Prints a line when all are open. Then, for each stock change caused by
+/// a new reservation, prints the time at which the last stream received the change.
 pub(super) fn run(address: &str, count: u64) {
     let address: SocketAddr = address.parse().unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -37,7 +38,7 @@ pub(super) fn run(address: &str, count: u64) {
 #[derive(Default)]
 struct FanOutProgress {
     stream_count: u64,
-    /// The highest `held` value that any stream has received.
+    /// The highest number of reserved units (the JSON field `held`) that any stream has received.
     held_units_max: Cell<u64>,
     receiver_count: Cell<u64>,
 }
@@ -82,7 +83,7 @@ async fn read_chunk(stream: &mut TcpStream) -> Option<String> {
     Some(String::from_utf8_lossy(&buffer[..length]).into_owned())
 }
 
-/// Returns the monotonic clock in milliseconds, which is comparable across processes.
+/// Returns the monotonic clock's time in milliseconds. The value is comparable across processes.
 pub(super) fn now_ms() -> f64 {
     clock_ms(ClockId::Monotonic)
 }

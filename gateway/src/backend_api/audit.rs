@@ -20,12 +20,11 @@ pub struct AuditReport {
     pub products: Vec<ProductAudit>,
     /// The comparison of each shard's replicas.
     pub shards: Vec<ShardAudit>,
-    /// Provider payment totals for all audited products.
+    /// Totals of the payments made through the payment provider, for all audited products.
     pub payments: PaymentAudit,
 }
 
-/// A product's stored stock counters on one replica, and the result of recounting its reservations and
-/// orders.
+/// A product's stock counters on one replica, and the result of recounting its reservations and orders.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct ProductAudit {
     /// The ID of the product.
@@ -48,9 +47,9 @@ pub struct ProductAudit {
     pub counted_sold: u64,
     /// The number of orders.
     pub orders: u64,
-    /// Whether the product is frozen because of an inconsistency.
+    /// Whether the product was taken off sale because of an inconsistency.
     pub frozen: bool,
-    /// The product's provider payment totals.
+    /// Totals of the product's payments made through the payment provider.
     pub payments: PaymentCounts,
 }
 

@@ -15,6 +15,7 @@ pub trait CaptchaVerifier: fmt::Debug + Send + Sync + 'static {
     fn site_key(&self) -> &str;
 
     /// Verifies `token`. The service accepts a token only once, but may repeat its result for the same
-    /// `idempotency_key`. Every node derives the same key for a request and its token.
+    /// `idempotency_key`. Every node derives the same key from a request and its token, so a client can retry
+    /// the request on another node.
     fn verify<'a>(&'a self, token: &'a str, idempotency_key: Uuid) -> VerifyFuture<'a>;
 }

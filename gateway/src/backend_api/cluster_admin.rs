@@ -13,7 +13,7 @@ use super::audit::AuditReport;
 use super::cluster_change::{ClusterChange, ClusterChangeError, ClusterChangeStatus};
 use super::replacement::{NodeReplacement, ReplacementError, ReplacementStatus};
 
-/// Backend of the operator routes and the readiness probe.
+/// The operations that the cluster provides to the administration routes and the readiness probe.
 pub trait ClusterAdmin: Send + Sync + 'static {
     fn cluster_status(&self) -> impl Future<Output = ClusterStatus> + Send;
 
@@ -28,7 +28,7 @@ pub trait ClusterAdmin: Send + Sync + 'static {
     ) -> impl Future<Output = Result<ReplacementStatus, ReplacementError>> + Send;
 
     /// Starts `change` unless it is in progress or complete, and returns its progress. The cluster finishes a
-    /// started change without further calls. A dry run only returns the planned moves. Cancel safe.
+    /// started change without further calls. A dry run only reports which replicas would move. Cancel safe.
     ///
     /// # Errors
     /// Fails if the change is not allowed, or cannot be recorded at the moment.
@@ -48,9 +48,9 @@ pub trait ClusterAdmin: Send + Sync + 'static {
         deadline: Instant,
     ) -> impl Future<Output = Result<ShardSnapshot, SnapshotExportError>> + Send;
 
-    /// Takes a consistent cut for a backup. A product's stock can be split over several shards (lanes). This
-    /// call snapshots all such shards while no units move between them. Each snapshot, called a capture,
-    /// includes every write acknowledged before the call.
+    /// Takes a consistent cut for a backup. A product's stock can be split over several shards. This call
+    /// snapshots all such shards while no units move between them. Each snapshot includes every write
+    /// acknowledged before the call.
     ///
     /// # Errors
     /// Fails if one of those shards has no leader, or its leader does not respond in time.
@@ -59,7 +59,7 @@ pub trait ClusterAdmin: Send + Sync + 'static {
     /// Returns the shard's snapshot that [`ClusterAdmin::take_consistent_cut`] took and named `name`.
     ///
     /// # Errors
-    /// Fails if the capture has expired, or if its node does not respond.
+    /// Fails if the snapshot has expired, or if the node that holds it does not respond.
     fn export_cut_snapshot(
         &self,
         shard: u16,
@@ -67,7 +67,8 @@ pub trait ClusterAdmin: Send + Sync + 'static {
         deadline: Instant,
     ) -> impl Future<Output = Result<ShardSnapshot, SnapshotExportError>> + Send;
 
-    /// Returns the next encoded page of a shard's events, from `after + 1` up to at most `through`.
+    /// Returns one encoded page of a shard's events. The page starts at sequence number `after + 1`, and ends
+    /// at `through` or earlier.
     ///
     /// # Errors
     /// Fails if the shard does not exist, or if this node cannot read the next event at the moment.
@@ -78,8 +79,8 @@ pub trait ClusterAdmin: Send + Sync + 'static {
         through: u64,
     ) -> impl Future<Output = Result<Bytes, SnapshotExportError>> + Send;
 
-    /// Returns the archive file `name`, which holds orders of a finished sale. `log_index` is the index of
-    /// the shard's snapshot that lists the file.
+    /// Returns the archive file `name`, which holds orders of a finished sale. Each snapshot lists the
+    /// shard's archive files; `log_index` identifies the snapshot in which the caller found `name`.
     ///
     /// # Errors
     /// Fails if the shard does not exist, the file is outdated, or this node cannot read it at the moment.
@@ -90,11 +91,12 @@ pub trait ClusterAdmin: Send + Sync + 'static {
         log_index: u64,
     ) -> impl Future<Output = Result<Bytes, SnapshotExportError>> + Send;
 
-    /// Audits one product, or all products, on every replica.
+    /// Recounts the stock, reservations, orders and payments of one product, or of all products, on every
+    /// replica.
     fn audit(&self, product: Option<ProductId>) -> impl Future<Output = AuditReport> + Send;
 
-    /// Checks that this node can route reservation requests and is not draining. The error is the reason why
-    /// it is not ready.
+    /// Checks that this node can route reservation requests and is not shutting down. The error says why the
+    /// node is not ready.
     fn check_ready(&self) -> Result<(), String>;
 }
 
@@ -111,7 +113,7 @@ pub struct ClusterStatus {
     pub shards: Vec<ShardStatus>,
     /// The number of replicas per shard.
     pub replicas: u16,
-    /// The change in progress, if any.
+    /// The cluster change in progress, such as adding a node, if any.
     pub change: Option<ClusterChangeStatus>,
 }
 
@@ -124,7 +126,8 @@ pub struct NodeStatus {
     pub http: String,
     /// The address that other nodes connect to.
     pub peer: String,
-    /// The peer address that the cluster has recorded, if the responding node's configuration has another.
+    /// The peer address that the cluster has recorded for this node. Set only if it differs from the address
+    /// in the responding node's configuration.
     pub recorded_peer: Option<String>,
     /// Whether the responding node could reach this node.
     pub reachable: bool,
@@ -200,15 +203,15 @@ pub struct ReplicaStatus {
     pub snapshot_index: u64,
 }
 
-/// The shards that were captured together for a backup.
+/// A set of shard snapshots for a backup, taken while no stock moved between the shards.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = Cut)]
 pub struct ConsistentCut {
-    /// The shards that have a lane of any product.
+    /// The shards that hold a lane (a share of the stock) of a product that is split across shards.
     pub shards: Vec<CutShardSnapshot>,
 }
 
-/// A shard of a cut.
+/// One shard's snapshot in a set that was taken together for a backup.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = CutShard)]
 pub struct CutShardSnapshot {
@@ -231,11 +234,11 @@ pub struct ShardSnapshot {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SnapshotExportError {
     ShardNotFound,
-    /// No cut has a snapshot with this name, or the snapshot has expired.
+    /// [`ClusterAdmin::take_consistent_cut`] took no snapshot with this name, or the snapshot has expired.
     CutSnapshotNotFound,
-    /// The text is not the name of an archive file.
+    /// The requested name is not a valid archive file name.
     InvalidFileName,
-    /// The archive file was replaced, or must be rewritten first.
+    /// The archive file was replaced by a newer one, or is waiting to be rewritten.
     FileOutdated,
     Unavailable,
 }

@@ -1,4 +1,5 @@
-//! Planning the import of a product file.
+//! Types for previewing a product import: the API requests that would apply a file of products, such as a
+//! spreadsheet, to the cluster.
 
 use std::num::NonZeroU16;
 
@@ -15,7 +16,8 @@ pub trait ImportPlanner: Send + Sync + 'static {
     /// Plans the import of `file`. It can take seconds, so the gateway calls it on a blocking thread.
     ///
     /// # Errors
-    /// Returns the cause and the remedy if an option is invalid or the whole file is unreadable.
+    /// Fails if an option is invalid or the whole file is unreadable. The message gives the cause and the
+    /// fix.
     fn plan(
         &self,
         file: &[u8],
@@ -32,6 +34,7 @@ pub struct ImportOptions {
     pub stock: Option<u64>,
     pub opens_at: Option<String>,
     pub timezone: Option<String>,
+    /// What the file's stock column counts: `total` (including sold units) or `on-hand` (without them).
     pub stock_is: Option<String>,
     pub decimal_separator: Option<String>,
     pub encoding: Option<String>,
@@ -59,7 +62,7 @@ pub struct ImportPreview {
     pub warnings: Vec<ImportWarning>,
     /// The rows that cannot be imported, in order.
     pub invalid: Vec<InvalidImportRow>,
-    /// One item for each valid row. Their requests can be sent in any order.
+    /// One item for each valid row. The API requests of different rows can be sent in any order.
     pub products: Vec<ImportRow>,
 }
 
@@ -77,11 +80,11 @@ pub struct InvalidImportRow {
     pub row: usize,
     /// The column's header, or the field's name if the file has no such column.
     pub column: Option<String>,
-    /// The cause and the remedy.
+    /// What is wrong with the row, and how to fix it.
     pub message: String,
 }
 
-/// The requests that import a valid row.
+/// The API requests that would import a valid row.
 #[derive(Debug, Default, Serialize, ToSchema)]
 pub struct ImportRow {
     /// The row as a spreadsheet numbers it, or the line of a JSON Lines file.

@@ -1,7 +1,7 @@
-//! Commands and queries against the replicated state.
+//! The interface through which the HTTP gateway sends commands and queries to the replicated shards.
 //!
-//! A product's stock can be split over several shards. Each shard's share is a lane, and lane 0 receives
-//! every edit of the product. A buyer always reserves from the same lane, the home lane.
+//! A product's stock can be split over several shards. Each shard's share is called a lane. Edits of the
+//! product go to lane 0, and the other lanes copy them.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,7 +18,7 @@ pub struct CommandSubmission {
     /// The shard that owns the affected object.
     pub shard: ShardId,
     pub command: Command,
-    /// The scoped idempotency key, if the request has one.
+    /// The request's idempotency key, if it has one, together with its caller and route.
     pub idempotency_scope: Option<IdempotencyScope>,
     pub arrived_at: Instant,
     /// Time at which the caller stops waiting.
@@ -41,15 +41,17 @@ pub trait Inventory: Send + Sync + 'static {
     fn shard_count(&self) -> u16;
 
     /// Proposes a command and waits for its result. After an unknown outcome, retries with the same
-    /// idempotency key until the deadline. A reservation request that reaches the wrong lane is resent to the
-    /// buyer's home lane.
+    /// idempotency key until the deadline. Each buyer always reserves from the same lane, so a reservation
+    /// request that reaches another lane is resent to the buyer's lane.
     fn submit(
         &self,
         submission: CommandSubmission,
     ) -> impl Future<Output = Result<CommandResult, SubmitError>> + Send;
 
-    /// Like [`Inventory::submit`], for a command that had to wait for other work. Fails with `Unavailable` if
-    /// the leader refused a request with the same idempotency key after [`CommandSubmission::arrived_at`].
+    /// Like [`Inventory::submit`], for a command that had to wait for other work. A retry of the request may
+    /// have overtaken it and been refused, and the command must not take effect after that refusal. So this
+    /// fails with `Unavailable` if the leader refused the same idempotency key after
+    /// [`CommandSubmission::arrived_at`].
     fn submit_delayed(
         &self,
         submission: CommandSubmission,
@@ -62,14 +64,14 @@ pub trait Inventory: Send + Sync + 'static {
         submission: BatchSubmission,
     ) -> impl Future<Output = Vec<Result<CommandResult, SubmitError>>> + Send;
 
-    /// Like [`Inventory::submit`], for a command that changes an order, which may be archived. It is separate
-    /// so that it does not enlarge the future of every reservation request.
+    /// Like [`Inventory::submit`], for a command that changes an order. The order may have to be loaded from
+    /// the on-disk archive. That code has its own method to keep the future of `submit` small.
     fn submit_for_order(
         &self,
         submission: CommandSubmission,
     ) -> impl Future<Output = Result<CommandResult, SubmitError>> + Send;
 
-    /// Erases a buyer on every shard. After an error, the erasure may be incomplete.
+    /// Erases a buyer's personal data on every shard. After an error, the erasure may be incomplete.
     fn erase_buyer(
         &self,
         buyer: &BuyerId,
@@ -101,14 +103,16 @@ pub trait Inventory: Send + Sync + 'static {
     /// reservation request.
     fn lane_count(&self, product: &ProductId) -> u16;
 
-    /// Waits until every lane of the product exists and has the sale terms that lane 0 had before this call.
+    /// Waits until every lane of the product exists and has the product settings that lane 0 had before this
+    /// call.
     fn sync_lanes(
         &self,
         product: &ProductId,
         deadline: Instant,
     ) -> impl Future<Output = Result<(), SubmitError>> + Send;
 
-    /// Moves units to lane 0 until it has `units` available, unless the whole product has fewer.
+    /// Moves units from the other lanes until lane 0 has `units` available, unless all lanes together have
+    /// fewer.
     fn gather_units(
         &self,
         product: &ProductId,
@@ -124,8 +128,8 @@ pub trait Inventory: Send + Sync + 'static {
         limit: usize,
     ) -> Vec<Arc<ProductView>>;
 
-    /// Waits until this node's product cache and lists reflect the shard's events up to `sequence`. Returns
-    /// `None` if the node stops.
+    /// Waits until this node's product cache and its reservation and order lists reflect the shard's events
+    /// up to `sequence`. Returns `None` if the node stops.
     fn wait_for_event_sequence(
         &self,
         shard: ShardId,
@@ -148,7 +152,7 @@ pub trait Inventory: Send + Sync + 'static {
         limit: usize,
     ) -> impl Future<Output = Result<EventPage, ReadEventsError>> + Send;
 
-    /// Returns the key that signs the access tickets in a shard's server-sent event URLs. It is the same on
+    /// Returns the key that signs the URLs of a shard's server-sent event streams. The key is the same on
     /// every node and never changes. Returns `None` if this node does not know it yet.
     fn stream_url_key(&self, shard: ShardId) -> impl Future<Output = Option<[u8; 32]>> + Send;
 }

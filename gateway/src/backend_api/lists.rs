@@ -1,10 +1,10 @@
-//! Lists of reservations and orders.
+//! The interface through which the gateway lists reservations and orders.
 
 pub use engine::lists::{ListFilter, ListPage};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{OrderId, ReservationId};
 
-/// Lists served from any replica of each shard. They can be about a second out of date.
+/// Reads lists from any replica of each shard, so results can be about a second out of date.
 pub trait ListReader: Send + Sync + 'static {
     /// Returns a page of reservations, newest first, starting after `after`.
     fn list_reservations(

@@ -1,5 +1,5 @@
-//! The backend traits (ports) that the gateway calls, and their types. The binary supplies the
-//! implementations.
+//! The traits through which the HTTP gateway calls the rest of the server, and the types that they use. The
+//! `flashsale` binary implements the traits.
 
 mod audit;
 mod captcha_verifier;

@@ -1,5 +1,5 @@
-//! The section of the audit report that covers payments made through the payment provider. An alarm is a
-//! payment that needs an operator's attention.
+//! The payment section of the audit report, which recounts the cluster's stock, orders and payments. It
+//! covers only payments made through the payment provider.
 
 use engine::snapshot::{CappedList, OpenAlarms, PaymentStats};
 use engine::{snapshot, view};

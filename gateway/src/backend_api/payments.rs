@@ -1,11 +1,13 @@
-//! Payment provider configuration and incoming provider webhooks.
+//! The interface through which the gateway reads the payment provider's configuration and passes on the
+//! provider's webhooks.
 
 use std::time::Instant;
 
 use bytes::Bytes;
 use engine::{AccountName, AmountLimits, BuyerId, Currency};
 
-/// The payment provider, if one is configured.
+/// The backend's integration with a payment provider such as Stripe. It also exists when no provider is
+/// configured.
 pub trait PaymentProvider: Send + Sync + 'static {
     fn is_configured(&self) -> bool;
 
@@ -16,7 +18,8 @@ pub trait PaymentProvider: Send + Sync + 'static {
     /// Returns whether the configuration has a provider account with this name.
     fn has_account(&self, name: &AccountName) -> bool;
 
-    /// Returns the provider's limits for one charge, or `None` if it does not support the currency.
+    /// Returns the provider's minimum and maximum amount for one payment, or `None` if the provider does not
+    /// support the currency.
     fn amount_limits(&self, currency: Currency) -> Option<AmountLimits>;
 
     /// Verifies and records a webhook event. After `Ok`, the provider does not need to resend it.

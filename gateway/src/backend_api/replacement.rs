@@ -3,7 +3,7 @@
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// A request to replace the node with id `old` by the node with id `new`.
+/// A request to replace the node with id `old_node` by the node with id `new_node`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeReplacement {
     pub old_node: u64,

@@ -8,13 +8,14 @@ use futures_util::future::BoxFuture;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// The configured webhooks and sinks. Only operator routes call this trait, so its futures can be boxed.
+/// Administers the configured webhooks and sinks. Only operator routes call this trait, so the cost of boxing
+/// its futures does not matter.
 pub trait SinkAdmin: Send + Sync + 'static {
     /// Returns the status of every webhook and sink, on all shards.
     fn status(&self) -> BoxFuture<'_, Vec<SinkStatus>>;
 
-    /// Moves the cursor of the webhook or sink `name` on every shard, and returns the number of events that
-    /// follow the new cursors. After an error, some cursors may have moved.
+    /// Moves the cursor (the delivery position) of the webhook or sink `name` on every shard. Returns the
+    /// number of events that follow the new cursors. After an error, some cursors may have moved.
     fn replay<'a>(
         &'a self,
         name: &'a str,
@@ -35,7 +36,7 @@ pub struct SinkStatus {
     pub lag_events: u64,
     /// The age of the oldest event that is not acknowledged yet, or 0 if there is none.
     pub lag_seconds: f64,
-    /// The number of events that were dropped before delivery, as counted by the current leaders.
+    /// The number of events that were dropped before delivery, as counted by the current shard leaders.
     pub missed_events: u64,
     /// The status on each shard.
     pub shards: Vec<SinkShardStatus>,
@@ -63,7 +64,7 @@ pub struct SinkShardStatus {
     pub lag_events: u64,
     /// The age of the oldest event that is not acknowledged yet, or 0 if there is none.
     pub lag_seconds: f64,
-    /// The number of consecutive failed attempts.
+    /// The number of consecutive failed delivery attempts.
     pub failures: u64,
     /// A human-readable description of why delivery is failing, if it is.
     pub error: Option<String>,
@@ -72,7 +73,7 @@ pub struct SinkShardStatus {
 /// The first event of a replay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplayFrom {
-    /// The oldest retained event. A PostgreSQL sink backfills from the current state.
+    /// The oldest retained event. A PostgreSQL sink instead refills its tables from the current state.
     Oldest,
     /// The first retained event that occurred at or after this time.
     Time(UnixMillis),
@@ -86,6 +87,6 @@ pub enum ReplayError {
     NotFound,
     /// A shard refused to move its cursor.
     Refused(Refusal),
-    /// A shard or its journal (its event files) is unavailable.
+    /// A shard is unavailable, or the files that store its events are.
     Submit(SubmitError),
 }

@@ -13,8 +13,8 @@ use utoipa::ToSchema;
 /// The source of live statistics. An implementation must work without a quorum, and serving many callers must
 /// cost little more than serving a single caller.
 pub trait StatsSource: Send + Sync + 'static {
-    /// Returns the statistics, with the sale figures of `group` or of all products. Returns `None` if the group
-    /// has no products.
+    /// Returns the statistics. Their `sale` field covers the product group `group`, or all products if
+    /// `group` is `None`. Returns `None` if the group has no products.
     fn read<'a>(&'a self, group: Option<&'a GroupId>) -> BoxFuture<'a, Option<LiveStats>>;
 }
 
@@ -46,34 +46,34 @@ pub struct AttemptCounts {
     pub latency_buckets: Vec<u64>,
 }
 
-/// The sum over a set of products and their groups.
+/// Stock, sales and waiting buyers, summed over a set of products.
 #[derive(Clone, Debug, Default)]
 pub struct SaleTotals {
     pub read_at: UnixMillis,
     pub product_count: u64,
     pub stock: Stock,
     pub sales: SalesStats,
-    /// `None` unless a group has a queue.
+    /// `None` unless one of the product groups has a waiting-room queue.
     pub queue: Option<QueueTotals>,
     pub waitlisted: u64,
-    /// `None` unless a group has a draw (lottery).
+    /// `None` unless one of the product groups has a lottery draw.
     pub draw: Option<DrawTotals>,
 }
 
-/// The state of a queue, or the sum over several.
+/// The counts of one waiting-room queue, or their sums over several queues.
 #[derive(Clone, Copy, Debug, Default, Serialize, ToSchema)]
 pub struct QueueTotals {
     /// The number of waiting buyers.
     pub waiting: u64,
-    /// The number of slots in use.
+    /// The number of admitted buyers who currently count against the queue's `max_active` limit.
     pub active: u64,
-    /// The number of admissions so far, not counting those by an operator.
+    /// The number of admissions so far, not counting those made manually by an operator.
     pub admitted_total: u64,
-    /// The number of those that ended without a hold or an order although units were free.
+    /// The number of admissions that ended without a hold or an order although units were free.
     pub no_show_total: u64,
 }
 
-/// The state of a group's latest draw, or the sum over several groups.
+/// The counts of a product group's latest lottery draw, or their sums over several groups.
 #[derive(Clone, Copy, Debug, Default, Serialize, ToSchema)]
 pub struct DrawTotals {
     /// The number of entries.
@@ -94,7 +94,7 @@ pub struct GroupTotals {
 }
 
 impl SaleTotals {
-    /// Adds a group's queue, draw and waitlists.
+    /// Adds the counts of a product group's queue, draw and waitlists to these totals.
     pub fn add_waiting_lists(&mut self, access: &WaitingListsView) {
         self.waitlisted += access.waitlisted_count;
         if let Some(queue) = &access.queue {

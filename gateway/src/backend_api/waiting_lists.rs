@@ -1,16 +1,17 @@
-//! Local reads of queues, waitlists and draws (lotteries), and the beacon that decides draws. The beacon is a
-//! public service that publishes a verifiable random signature in numbered rounds.
+//! The gateway's interface for reading queues, waitlists and lottery draws from this node, and for checking
+//! the randomness beacon. The beacon is a public service that publishes a verifiable random signature in
+//! numbered rounds. One such signature decides a draw.
 
 use bytes::Bytes;
 use engine::waiting_lists::{BeaconRound, DrawView};
 use engine::{Query, Refusal, ShardId, ShardResponse, UnixMillis};
 use futures_util::future::BoxFuture;
 
-/// The operations on queues, waitlists and draws that need no consensus. Reservation requests never call this
-/// trait, so its futures can be boxed.
+/// The operations on queues, waitlists and draws that need no consensus. They are off the hot path of
+/// reservation requests, so the cost of boxing their futures is acceptable.
 pub trait WaitingListBackend: Send + Sync + 'static {
-    /// Answers [`Query::Access`] or [`Query::Entry`] from this node's replica, which may lag. Returns `None` if
-    /// the replica cannot answer, in which case the caller asks the leader.
+    /// Answers [`Query::WaitingLists`] or [`Query::Entry`] from this node's replica, which may lag. Returns
+    /// `None` if the replica cannot answer, in which case the caller asks the leader.
     fn local_query(
         &self,
         shard: ShardId,
@@ -20,7 +21,7 @@ pub trait WaitingListBackend: Send + Sync + 'static {
     /// Returns the configured beacon's first round that is due at or after `time`.
     fn beacon_round(&self, time: UnixMillis) -> BeaconRound;
 
-    /// Returns whether the configured beacon is drand quicknet.
+    /// Returns whether the configured beacon is the default one, the drand network's `quicknet` chain.
     fn is_default_beacon(&self) -> bool;
 
     /// Verifies the beacon's signature of `round`.
@@ -30,13 +31,13 @@ pub trait WaitingListBackend: Send + Sync + 'static {
         signature: [u8; 48],
     ) -> BoxFuture<'_, Result<(), BeaconError>>;
 
-    /// Returns the proof: the public document with which anyone can recompute a draw. The draw's commitment
-    /// (the hash of its entries and stock) must be published. The proof includes the signature and the
-    /// winners if and only if `draw` is done. Returns `None` if this node's replica does not have that state
-    /// of the draw.
+    /// Returns the public document with which anyone can recompute a draw. Call this only after the draw has
+    /// published the hash of its entries and stock. The document includes the beacon's signature and the
+    /// winners if and only if `draw` is done. Returns `None` if this node's replica does not have the draw in
+    /// the state that `draw` describes.
     ///
-    /// The document is built off the runtime's threads and cached. Dropping the future must not stop the build,
-    /// which can take longer than a request may wait.
+    /// Implementations build the document outside the async runtime and cache it. The build can outlast a
+    /// request's timeout, so dropping the future must not stop it.
     fn draw_proof(&self, shard: ShardId, draw: DrawView) -> BoxFuture<'_, Option<Bytes>>;
 }
 

@@ -1,7 +1,7 @@
 //! The body of `POST /v1/reservations/batch`.
 //!
-//! An attempt is one reservation request in the batch. The list is first split into unparsed attempts, so
-//! that a malformed attempt does not fail the others. Strings borrow from the body unless they contain
+//! Each item of the `attempts` list is one reservation request. The list is first split into unparsed items,
+//! so that a malformed item does not fail the others. Strings borrow from the body unless they contain
 //! escapes.
 
 use std::borrow::Cow;
@@ -23,8 +23,8 @@ use crate::problem::Problem;
 use crate::schemas;
 
 const ATTEMPTS_MAX: usize = 1_000;
-/// Maximum size of an attempt's ids, idempotency key and CAPTCHA token. The non-batch endpoint receives them
-/// in the path and headers, so they do not count towards the body size limit.
+/// Bytes by which an attempt may exceed the body size limit, for its ids, idempotency key and CAPTCHA token.
+/// The single-reservation endpoint receives those values in the path and headers, outside its body.
 const NON_BODY_BYTES_MAX: usize = 9_000;
 
 /// Parameters for creating several reservations.
@@ -77,7 +77,7 @@ struct AttemptBody<'a> {
     #[serde(borrow)]
     product_id: StringOrInteger<'a>,
     // `buyer_id` and `idempotency_key` are required. They are `Option`s so that omitting one returns the same
-    // error as the non-batch endpoint.
+    // error as the single-reservation endpoint.
     #[schema(schema_with = schemas::buyer_id, required = true)]
     #[serde(borrow)]
     buyer_id: Option<StringOrInteger<'a>>,
@@ -98,8 +98,9 @@ struct AttemptBody<'a> {
 }
 
 impl AttemptBody<'_> {
-    /// Returns a lower bound on the JSON size of the fields that the non-batch endpoint receives outside its
-    /// body. An attempt that a batch accepts therefore also fits that endpoint's body limit.
+    /// Returns a lower bound on the JSON size of the fields that the single-reservation endpoint receives
+    /// outside its body. Only this many bytes are exempt from the body size limit, so a batch never accepts a
+    /// request that is too large for that endpoint.
     fn non_body_bytes_min(&self) -> usize {
         let fields = [
             (r#""product_id":,"#, Some(&self.product_id)),
@@ -174,14 +175,15 @@ pub(crate) struct BatchAttempt<'a> {
 }
 
 impl<'a> BatchAttempt<'a> {
-    /// Parses an item of [`BatchBody::attempts`]. `body_bytes_max` is the non-batch endpoint's body limit.
+    /// Parses an item of [`BatchBody::attempts`]. `body_bytes_max` is the body size limit of the
+    /// single-reservation endpoint.
     pub(crate) fn parse(item: &'a RawValue, body_bytes_max: usize) -> Result<BatchAttempt<'a>, Problem> {
         let json = item.get();
         let check_size = |non_body_bytes: usize| {
             let fits = json.len() <= body_bytes_max + non_body_bytes;
             if fits { Ok(()) } else { Err(payload_too_large(AttemptBody::ERROR_SUBJECT, body_bytes_max)) }
         };
-        // Also checked before parsing, because parsed metadata is many times larger than its JSON.
+        // Check the size roughly before parsing, because parsed metadata is many times larger than its JSON.
         check_size(NON_BODY_BYTES_MAX)?;
         let body: AttemptBody<'a> = parse_str(json)?;
         check_size(body.non_body_bytes_min())?;

@@ -1,5 +1,5 @@
-//! The body of a request that submits a beacon's signature. The beacon is a public service (drand) that
-//! publishes a random signature in numbered rounds. One round's signature decides a draw (lottery).
+//! The body of a request that submits the random value for a lottery draw. The value is a signature from a
+//! beacon: a public service (drand) that publishes one signature in each numbered round.
 
 use serde::Deserialize;
 use utoipa::ToSchema;

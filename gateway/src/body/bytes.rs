@@ -49,7 +49,8 @@ async fn collect_frames(mut body: Body, bytes_max: usize) -> Result<Bytes, Probl
             return Err(payload_too_large(BODY_ERROR_SUBJECT, bytes_max));
         }
         bytes = if bytes.is_empty() { data } else { concat(bytes, &data) };
-        // Safe to stop early: `is_end_stream` is false while trailers or an error can still follow.
+        // Stopping here misses nothing, because `is_end_stream` is true only if no trailers or error can
+        // follow.
         if body.is_end_stream() {
             break;
         }

@@ -31,7 +31,7 @@ pub(crate) struct ClusterChangeBody {
     #[schema(minimum = 1, maximum = 7)]
     #[serde(default, deserialize_with = "integer_or_null")]
     replicas: Option<u16>,
-    /// Whether to only check the change and return its moves.
+    /// Whether to only check the change and return the replica moves that it would make.
     dry_run: Option<bool>,
 }
 

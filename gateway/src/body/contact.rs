@@ -54,8 +54,9 @@ impl JsonBody for ContactBody {
 }
 
 impl ContactBody {
-    /// Returns a patch of the reservation's metadata that sets only the details that the sale page collects
-    /// (`collected`). The other metadata keys belong to the shop.
+    /// Validates the fields and returns them as a patch of the reservation's metadata. The patch covers only
+    /// the fields that the hosted sale page asks for (`collected`), because the merchant's application owns
+    /// all other metadata keys.
     pub(crate) fn validate(self, collected: ContactDetails) -> Result<MetadataPatch, Problem> {
         let ContactBody { name, email, phone, line1, line2, city, postal_code, state, country } = self;
         let values = [name, email, phone, line1, line2, city, postal_code, state, country];
@@ -68,11 +69,12 @@ impl ContactBody {
             )?;
             let text = text.trim();
             if key == "email" && !text.is_empty() {
-                // The page also sends the address as the payment's `receipt_email`.
+                // The sale page also uses this address as the payment's `receipt_email`, so it must pass the
+                // same checks.
                 Self::check_field(key, text.parse::<EmailAddress>().is_ok() && is_email_address(text))?;
             }
             match (collected, key) {
-                // In the command, an empty value deletes its key.
+                // An empty value in the patch deletes that metadata key.
                 (ContactDetails::Shipping, _) | (ContactDetails::Email, "email") => {
                     changes.push((key.to_owned(), Some(text.to_owned())));
                 }

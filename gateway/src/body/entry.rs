@@ -1,4 +1,4 @@
-//! The bodies of the requests that join a waitlist or enter a draw (lottery).
+//! The bodies of the requests that join a waitlist or enter a lottery draw.
 
 use engine::{GroupId, ProductId, limits};
 use serde::Deserialize;
@@ -26,7 +26,7 @@ impl JsonBody for WaitlistBody {
 }
 
 impl WaitlistBody {
-    /// Returns the quantity.
+    /// Checks that the quantity is in range, and returns it. The default is 1.
     pub(crate) fn validate(self) -> Result<u32, Problem> {
         let quantity = self.quantity.unwrap_or(1);
         Self::check_field("quantity", (1..=limits::QUANTITY_MAX).contains(&quantity)).map(|()| quantity)
@@ -51,7 +51,7 @@ impl JsonBody for DrawEntryBody {
 }
 
 impl DrawEntryBody {
-    /// Returns the product and the quantity.
+    /// Checks that the product belongs to `group` and that the quantity is in range, and returns both.
     pub(crate) fn validate(self, group: &GroupId) -> Result<(ProductId, u32), Problem> {
         let product: ProductId = Self::parse_field("product_id", &self.product_id)?;
         Self::check_field("product_id", product.group() == &**group)?;

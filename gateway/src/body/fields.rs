@@ -16,7 +16,7 @@ pub(super) const QUANTITY: FieldSpec = ("quantity", "an integer from 1 to 100000
 pub(super) const METADATA: FieldSpec =
     ("metadata", "an object with up to 50 keys and string values of up to 500 characters (quote numbers)");
 
-/// Metadata as a client sends it. A `null` value omits its key.
+/// Metadata as a client sends it. A key whose value is `null` is not stored.
 pub(super) type MetadataInput = BTreeMap<String, Option<String>>;
 
 pub(super) fn validate_metadata(input: Option<MetadataInput>) -> Result<Metadata, Problem> {
@@ -31,8 +31,8 @@ pub(super) fn validate_metadata(input: Option<MetadataInput>) -> Result<Metadata
     to_metadata(input.into_iter().filter_map(|(key, value)| Some((key, value?))).collect())
 }
 
-/// For `deserialize_with` together with `default`: distinguishes an omitted field (`None`) from `null`
-/// (`Some(None)`).
+/// Wraps the field's value in `Some`. With `#[serde(default)]`, an omitted field then becomes `None`, while
+/// `null` becomes `Some(None)`.
 pub(super) fn deserialize_some<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
     deserializer: D,
 ) -> Result<Option<T>, D::Error> {
@@ -42,13 +42,12 @@ pub(super) fn deserialize_some<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
 /// 2^53. Above it, `f64` cannot represent every integer.
 const F64_EXACT_INTEGER_MAX: f64 = 9_007_199_254_740_992.0;
 
-/// For `deserialize_with`: accepts an integer, also in forms such as `2.0`, because some clients write every
-/// number as a float.
+/// Deserializes an integer, even if written like `2.0`, because some clients write every number as a float.
 pub(super) fn integer<'de, D: Deserializer<'de>, T: TryFrom<i128>>(deserializer: D) -> Result<T, D::Error> {
     Integer::deserialize(deserializer).map(|Integer(number)| number)
 }
 
-/// For `deserialize_with` together with `default`: accepts an [`integer`] or null.
+/// Like [`integer`], but also accepts `null`. Use it together with `#[serde(default)]`.
 pub(super) fn integer_or_null<'de, D: Deserializer<'de>, T: TryFrom<i128>>(
     deserializer: D,
 ) -> Result<Option<T>, D::Error> {

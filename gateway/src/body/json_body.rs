@@ -21,7 +21,7 @@ pub(crate) type FieldSpec = (&'static str, &'static str);
 
 /// A JSON request body.
 pub(crate) trait JsonBody {
-    /// The name of the object in errors.
+    /// How error messages refer to this body.
     const ERROR_SUBJECT: &'static str = BODY_ERROR_SUBJECT;
     /// All fields of the body.
     const FIELDS: &'static [FieldSpec];
@@ -42,7 +42,7 @@ pub(crate) trait JsonBody {
         Problem::invalid_field(name, Self::describe_valid_values(name))
     }
 
-    /// Fails with the field's problem unless `is_valid` is true.
+    /// Returns the error response for an invalid value in field `name`, unless `is_valid` is true.
     fn check_field(name: &str, is_valid: bool) -> Result<(), Problem> {
         if is_valid { Ok(()) } else { Err(Self::invalid_field(name)) }
     }
@@ -77,7 +77,7 @@ pub(crate) fn parse<'a, T: JsonBody + Deserialize<'a>>(bytes: &'a [u8]) -> Resul
     }
 }
 
-/// Like [`parse`] for a part of a body that is known to be UTF-8, which saves checking each string again.
+/// Like [`parse`], but the input is known to be UTF-8, so the parser need not validate each string.
 pub(super) fn parse_str<'a, T: JsonBody + Deserialize<'a>>(json: &'a str) -> Result<T, Problem> {
     let parsed = serde_json::from_str(json).map(|JsonObject(body)| body);
     parsed.map_err(|error| to_problem::<T>(json.as_bytes(), &error))
@@ -100,8 +100,8 @@ fn to_problem<'a, T: JsonBody + Deserialize<'a>>(bytes: &'a [u8], error: &serde_
     Problem::invalid_request(describe_data_error::<T>(&path, &error.to_string()))
 }
 
-/// Rewrites a serde data error. `path` points to the field if it is unknown or has the wrong type, and to the
-/// enclosing object if the field is missing or duplicated.
+/// Turns a serde data error into a message for the client. If a field is unknown or has the wrong type,
+/// `path` points to that field. If a field is missing or duplicated, `path` points to the enclosing object.
 fn describe_data_error<T: JsonBody>(path: &str, message: &str) -> String {
     if message.starts_with("unknown field") {
         let name: String = path.chars().take(QUOTED_INPUT_CHARACTERS_MAX).collect();

@@ -1,4 +1,4 @@
-//! Request bodies: size and time limits, strict JSON parsing and validation.
+//! Reads HTTP request bodies within size and time limits, parses them as strict JSON, and validates them.
 
 mod adjustment;
 mod batch;

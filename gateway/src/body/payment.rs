@@ -1,4 +1,4 @@
-//! The bodies of `POST …/confirm`, `POST …/refunds` and `POST …/returns`.
+//! The request bodies for confirming a payment, refunding an order and returning units of an order.
 
 use engine::{Currency, Money, PaymentReference, limits};
 use serde::Deserialize;

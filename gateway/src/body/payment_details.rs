@@ -34,7 +34,8 @@ pub(super) const CUSTOMER: FieldSpec =
 pub(super) const ACCOUNT: FieldSpec =
     ("account", "the name of the configured provider account that owns `customer`, or null for the buyer's");
 
-/// Schemes that never open a shop's app. Most run code or read local data in the buyer's browser.
+/// Schemes that are not accepted as links to a merchant's app. Most run code or read local data in the
+/// buyer's browser.
 const NON_APP_SCHEMES: [&str; 8] = ["http", "https", "ftp", "javascript", "vbscript", "data", "file", "blob"];
 
 /// The validated parameters of a payment.
@@ -43,7 +44,7 @@ pub(crate) struct PaymentDetails {
     pub(crate) method: PaymentMethod,
     pub(crate) return_url: Option<ReturnUrl>,
     pub(crate) options: PaymentOptions,
-    /// The provider account to use instead of the buyer's.
+    /// The payment provider account to use. `None` selects the account that the server assigns to the buyer.
     pub(crate) account: Option<AccountName>,
 }
 
@@ -80,7 +81,7 @@ impl PaymentDetailsBody {
         })
     }
 
-    /// Returns `None` if the form has neither a payment method nor a confirmation token.
+    /// Returns `None` if the body has neither a payment method nor a confirmation token.
     pub(super) fn validate_optional(self) -> Result<Option<PaymentDetails>, Problem> {
         let method: PaymentMethod = match (&self.payment_method, &self.confirmation_token) {
             (None, None) => return Ok(None),
@@ -111,9 +112,9 @@ impl PaymentDetailsBody {
     }
 }
 
-/// Rejects values that the provider would report as an unknown card, because that failure would use up one of
-/// the buyer's payment attempts. Also rejects a card number, which must never reach the log or the provider's
-/// error message.
+/// Rejects an id that was sent in the wrong field. The payment provider would report it as an unknown card,
+/// which would use up one of the buyer's limited payment attempts. Also rejects a card number, which must
+/// never reach the log or the provider's error message.
 fn check_payment_method(method: &str, is_token_field: bool) -> Result<(), Problem> {
     let is_card_number = method.chars().all(|c| c.is_ascii_digit() || c == '-') && method.len() >= 12;
     let detail = match is_token_field {
@@ -145,8 +146,8 @@ fn is_return_url(url: &str) -> bool {
     is_http_url(url) || is_app_url(url)
 }
 
-/// Returns whether `url` has an app's scheme and no credentials. A slash must follow the scheme, so that
-/// `localhost:3000` is not mistaken for such a URL.
+/// Returns whether `url` is a link to an app, such as `myshop://paid`, without credentials. The scheme's
+/// colon must be followed by a slash, so that `localhost:3000` is not mistaken for such a link.
 fn is_app_url(url: &str) -> bool {
     let Some((scheme, rest)) = url.split_once(":/") else { return false };
     let is_scheme = scheme.starts_with(|c: char| c.is_ascii_alphabetic())

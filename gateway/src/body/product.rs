@@ -1,4 +1,4 @@
-//! The bodies of `PUT /v1/products/{id}` and `POST /v1/groups/{group}/schedule`.
+//! The request bodies of `PUT /v1/products/{id}` and `POST /v1/groups/{group}/schedule`.
 
 use std::str::FromStr;
 
@@ -56,7 +56,8 @@ pub(crate) struct ProductBody {
     closes_at: Option<String>,
     #[schema(schema_with = schemas::enum_or_null::<PaymentMode>)]
     payment: Option<String>,
-    /// The number of shards that share the stock, at most the cluster's number of shards. It cannot be changed.
+    /// The number of shards that share the stock, at most the cluster's number of shards. It cannot be
+    /// changed.
     #[schema(minimum = 1, maximum = 64)]
     #[serde(default, deserialize_with = "integer_or_null")]
     lanes: Option<u64>,
@@ -275,7 +276,7 @@ impl ProductBody {
     }
 }
 
-/// Returns the error for writing field `name`, if it cannot be changed on an existing product.
+/// Returns the error for a request that sets the read-only field `name`, or `None` if the field is writable.
 pub(super) fn read_only_error(name: &str) -> Option<Problem> {
     let remedy = match name {
         "status" => "set `paused` or `opens_at` instead",
@@ -297,8 +298,8 @@ fn parse_clearable<T: FromStr>(
     text.map(|text| ProductBody::parse_field(name, text)).transpose().map(Some)
 }
 
-/// Like [`is_http_url`], but allows unescaped spaces and non-ASCII characters. Shops export such URLs, and
-/// browsers escape them.
+/// Like [`is_http_url`], but allows unescaped spaces and non-ASCII characters. Product exports from online
+/// shops contain such URLs, and browsers escape them.
 fn is_image_url(url: &ImageUrl) -> bool {
     is_http_url(&url.replace(|c: char| !c.is_ascii_graphic(), "_"))
 }
@@ -315,8 +316,8 @@ fn parse_hold_duration(seconds: Option<u64>, payment: PaymentMode) -> Result<Dur
     Ok(DurationMillis::from_secs(seconds))
 }
 
-/// Parses the sale window. `opens_at` defaults to the epoch rather than the current time, so that the product
-/// opens immediately regardless of clock skew and a repeated `PUT` changes nothing.
+/// Parses the times at which the sale opens and closes. `opens_at` defaults to the Unix epoch, not to the
+/// current time. The sale then opens immediately despite clock skew, and a repeated `PUT` changes nothing.
 fn parse_sale_window(
     opens_at: Option<&str>,
     closes_at: Option<&str>,
@@ -332,7 +333,8 @@ fn parse_time(name: &str, text: Option<&str>) -> Result<Option<UnixMillis>, Prob
     text.map(parse).transpose()
 }
 
-/// A sale window. An omitted field keeps each product's value.
+/// The times at which the sale of a product group opens and closes. If a field is omitted, each product keeps
+/// its current value.
 #[derive(Deserialize, ToSchema)]
 #[schema(as = Schedule)]
 #[serde(deny_unknown_fields)]

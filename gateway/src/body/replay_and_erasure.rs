@@ -1,4 +1,4 @@
-//! The bodies of requests that replay events or erase a buyer.
+//! The bodies of requests that replay events or erase a buyer's personal data.
 
 use engine::{BuyerId, UnixMillis};
 use serde::Deserialize;
@@ -27,7 +27,8 @@ impl JsonBody for ReplayBody {
 }
 
 impl ReplayBody {
-    /// Rejects a future time: it is most likely a wrong time zone, and it would skip all undelivered events.
+    /// Parses `from`. Rejects a future time, which most likely comes from a wrong time zone and would skip
+    /// all undelivered events.
     pub(crate) fn validate(self, now: UnixMillis) -> Result<ReplayFrom, Problem> {
         match self.from.as_str() {
             "oldest" => Ok(ReplayFrom::Oldest),

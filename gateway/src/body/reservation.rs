@@ -1,4 +1,4 @@
-//! The bodies of `POST …/reservations` and `POST …/purchases`.
+//! The request bodies of `POST /v1/products/{id}/reservations` and `POST /v1/products/{id}/purchases`.
 
 use engine::{Metadata, ShopReference, limits};
 use serde::Deserialize;
@@ -94,8 +94,8 @@ impl JsonBody for PurchaseBody {
 
 impl PurchaseBody {
     pub(crate) fn validate(self) -> Result<(ReservationFields, Option<PaymentDetails>), Problem> {
-        // `PurchaseBody` repeats the fields of these two forms, because serde's `flatten` does not reject
-        // unknown fields.
+        // `PurchaseBody` repeats the fields of `ReservationBody` and `PaymentDetailsBody`, because serde's
+        // `flatten` does not reject unknown fields.
         let reservation =
             ReservationBody { quantity: self.quantity, reference: self.reference, metadata: self.metadata };
         let card = PaymentDetailsBody {

@@ -22,7 +22,7 @@ pub(crate) struct ReservationPatch {
     #[schema(schema_with = schemas::metadata_input)]
     #[serde(default, deserialize_with = "deserialize_some")]
     metadata: Option<Option<MetadataInput>>,
-    // Rejects `null`, which a client could mean as "never".
+    // `null` is rejected, because a client might send it to mean "never expires".
     #[schema(schema_with = schemas::time)]
     #[serde(default, deserialize_with = "deserialize_some")]
     expires_at: Option<String>,
@@ -61,7 +61,8 @@ impl JsonBody for ReservationPatch {
 }
 
 impl ReservationPatch {
-    /// Returns the changes as a command. The caller must fill in the command's reservation and sender.
+    /// Returns the changes as a command. The caller must fill in which reservation to edit and who is editing
+    /// it.
     pub(crate) fn validate(self) -> Result<EditReservation, Problem> {
         let ReservationPatch { quantity, metadata, expires_at, charges } = self;
         Self::check_field(
@@ -87,7 +88,7 @@ impl ReservationPatch {
 
 fn validate_metadata_patch(input: Option<MetadataInput>) -> Result<MetadataPatch, Problem> {
     let Some(input) = input else { return Ok(MetadataPatch::Clear) };
-    // In the command, an empty value deletes its key.
+    // JSON `null` deletes a key. `MetadataPatch::Merge` represents that as an empty value.
     let changes = input.into_iter().map(|(key, value)| (key, Some(value.unwrap_or_default())));
     validate_metadata(Some(changes.collect())).map(MetadataPatch::Merge)
 }

@@ -1,7 +1,5 @@
-//! The bodies of the operator routes that set a product group's mode, change its queue and admit buyers. The
-//! mode is how buyers get units: `open`, `queue` or `draw` (lottery).
-//!
-//! A draw is decided by a beacon: a public service that publishes a random signature in numbered rounds.
+//! The request bodies of the operator routes that set a product group's sale mode, change its queue (waiting
+//! room) and admit buyers. The sale mode decides how buyers get units: `open`, `queue` or `draw` (lottery).
 
 use engine::limits::{
     ADMIT_BUYERS_MAX, EXTERNAL_HOLD_DURATION_MAX, HOLD_DURATION_MAX, WAITING_LIST_ENTRIES_MAX,
@@ -20,8 +18,9 @@ use crate::{schemas, time};
 
 const ADMISSION_SECONDS_DEFAULT: u64 = 300;
 const DRAW_DELAY_SECONDS_DEFAULT: u64 = 300;
-/// Minimum time from the close of a draw to its beacon round, if the public beacon is used. The commitment
-/// (the hash of the draw's entries and stock) must be published and saved before the round is due.
+/// A beacon, which publishes a random value in numbered rounds, decides each draw. With the public beacon,
+/// the deciding round must be at least this long after the draw closes. That leaves time to publish and save
+/// a hash of the draw's entries and stock before the random value is known.
 const PUBLIC_DRAW_DELAY_SECONDS_MIN: u64 = 60;
 pub(crate) const DRAW_DELAY_SECONDS_MAX: u64 = 7 * 86_400;
 
@@ -38,8 +37,8 @@ const MESSAGE: FieldSpec = (
     "up to 1000 characters of text without control characters other than line breaks and tabs, or null",
 );
 
-/// A group's mode and its settings. A queue requires `max_active`, and a draw requires `closes_at`. A field of
-/// another mode is an error.
+/// A product group's mode and its settings. A queue requires `max_active`, and a draw requires `closes_at`.
+/// Setting a field that belongs to another mode is an error.
 #[derive(Deserialize, ToSchema)]
 #[schema(as = AccessDescription)]
 #[serde(deny_unknown_fields)]
@@ -95,7 +94,7 @@ impl JsonBody for SaleModeBody {
 }
 
 impl SaleModeBody {
-    /// Returns the mode, and whether waiting buyers may be discarded.
+    /// Returns the mode and the `force` flag, which allows the change to discard waiting buyers.
     pub(crate) fn validate(
         self,
         waiting_lists: &dyn WaitingListBackend,

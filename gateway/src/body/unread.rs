@@ -71,7 +71,8 @@ impl<B: RequestBody> HttpBody for SharedBody<B> {
     ) -> Poll<Option<Result<Frame<Bytes>, B::Error>>> {
         let mut body = lock(&self.0);
         let (frame, suppressed_waker) = wake_filter::read_frame(|| Pin::new(&mut *body).poll_frame(context));
-        // The connection needs a wakeup only if it has more to read.
+        // hyper wakes the connection task after each frame, and `wake_filter` held that wakeup back. Deliver
+        // it only if the connection has more of the body to read.
         if let Some(waker) = suppressed_waker.filter(|_| !body.is_end_stream()) {
             waker.wake();
         }
@@ -108,8 +109,8 @@ mod tests {
     use super::*;
     use crate::wake_filter::tests::WakeCounter;
 
-    /// Writes `parts` one at a time and polls the connection once after each. Returns the number of
-    /// self-wakeups during each poll, and the response.
+    /// Writes `parts` one at a time and polls the connection once after each. Returns how often the
+    /// connection woke its own task during each poll, and the response.
     async fn send_in_parts(parts: &[&str]) -> (Vec<u32>, String) {
         let (mut client, server) = duplex(4_096);
         let service = service_fn(async |request: Request<hyper::body::Incoming>| {

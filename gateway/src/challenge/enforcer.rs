@@ -1,5 +1,5 @@
-//! Enforces anti-bot challenges (a proof of work or a CAPTCHA) on reservation requests, and on joins:
-//! requests to enter a queue, waitlist or draw (lottery).
+//! Enforces anti-bot challenges (a proof of work or a CAPTCHA) on requests to reserve units and on requests
+//! to join a queue, waitlist or lottery.
 
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ impl SolutionSource for HeaderMap {
     }
 }
 
-/// The `challenge_solution` of an attempt in a batch.
+/// The `challenge_solution` field of one reservation request in a batch.
 impl SolutionSource for Option<&str> {
     fn solution(&self) -> Result<Option<&[u8]>, Problem> {
         Ok(self.map(str::as_bytes))
@@ -46,7 +46,7 @@ impl SolutionSource for Option<&str> {
 
 pub(crate) struct ChallengeEnforcer {
     config: ChallengeConfig,
-    /// Initialized lazily, because the cluster secret is only known once the node has loaded its state.
+    /// Initialized lazily, because it needs a secret that this node knows only after loading its state.
     proof_of_work: OnceCell<ProofOfWork>,
     verified_tokens: VerifiedTokens,
     metrics: Metrics,
@@ -64,8 +64,8 @@ impl ChallengeEnforcer {
 
     /// Checks the request's solution, if the request requires one.
     ///
-    /// `suspicion_level` is 0 while the caller stays within `suspicious_rate`, and rises as the caller
-    /// exceeds it. The proof of work doubles in cost each time the level doubles.
+    /// `suspicion_level` is 0 while the caller stays within [`ChallengeConfig::suspicious_rate`], and rises
+    /// as the caller exceeds that rate. The proof of work doubles in cost each time the level doubles.
     pub(crate) fn enforce<S: Inventory>(
         &self,
         inventory: &S,
@@ -79,8 +79,8 @@ impl ChallengeEnforcer {
         })
     }
 
-    /// Like [`ChallengeEnforcer::enforce`], for a request to join a queue, waitlist or draw. It does not check that
-    /// `scope.product` exists, because for a queue that field names a group.
+    /// Like [`ChallengeEnforcer::enforce`], for a request to join a queue, waitlist or lottery. It does not
+    /// check that `scope.product` exists, because for a queue that field holds the id of a product group.
     pub(crate) fn enforce_on_join<S: Inventory>(
         &self,
         inventory: &S,
@@ -134,8 +134,8 @@ impl ChallengeEnforcer {
         Err(self.challenge_required(detail, ClientChallenge::ProofOfWork(challenge)))
     }
 
-    /// Verifies a CAPTCHA token and caches success. Tokens are single-use at the CAPTCHA service, but the
-    /// client may retry the request.
+    /// Verifies a CAPTCHA token. A success is cached, because the client may retry the request and the
+    /// CAPTCHA service accepts each token only once.
     async fn enforce_captcha(
         &self,
         verifier: &Arc<dyn CaptchaVerifier>,
@@ -181,13 +181,13 @@ impl ChallengeEnforcer {
     }
 }
 
-/// Conditions under which a reservation request or a join requires a solved challenge.
+/// Conditions under which a request to reserve units or to join a waiting list requires a solved challenge.
 #[derive(Clone, Debug, Default)]
 pub struct ChallengeConfig {
     /// Rate of reservation requests above which a buyer or client address is challenged.
     pub suspicious_rate: Option<Rate>,
-    /// Ids of the products that always require a challenge. A group (the part of an id before the first dot)
-    /// matches all of its products, and its queue.
+    /// Ids of the products that always require a challenge. An entry can also name a product group (the part
+    /// of a product id before the first dot). It then covers the group's products and the group's queue.
     pub always_required_products: Vec<String>,
     /// External CAPTCHA service to use instead of the proof of work.
     pub captcha_verifier: Option<Arc<dyn CaptchaVerifier>>,

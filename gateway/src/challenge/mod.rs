@@ -1,9 +1,9 @@
 //! Anti-bot challenges for suspicious clients: work that is cheap for one browser and expensive at scale.
 //!
-//! A challenge is an ALTCHA v2 proof of work, signed with a secret that all nodes share. Challenges are
-//! stateless: the signature covers the request (route, buyer, product and idempotency key) and the expiry
-//! time. Any node can therefore verify another node's challenge, and replaying a solution can only repeat the
-//! reservation or purchase that the challenge was issued for.
+//! A challenge is a proof of work in the format of the ALTCHA v2 library, signed with a secret that all nodes
+//! share. Challenges are stateless: the signature covers the request (route, buyer, product and idempotency
+//! key) and the expiry time. Any node can therefore verify another node's challenge. A replayed solution can
+//! only repeat the request that the challenge was issued for.
 //!
 //! An external CAPTCHA service ([`crate::port::CaptchaVerifier`]) can replace the proof of work.
 

@@ -14,8 +14,8 @@ use crate::time;
 
 /// Challenge lifetime: long enough for a slow phone to solve it and then retry for a while.
 const CHALLENGE_TTL_SECS: i64 = 600;
-/// The hash algorithm. The solver hashes candidates until a hash starts with `TARGET_HASH_PREFIX`. Solving takes 256
-/// candidates on average; verifying takes one.
+/// The client hashes candidates with this algorithm until a hash starts with `TARGET_HASH_PREFIX`. Solving
+/// takes 256 candidates on average; verifying takes one.
 const ALGORITHM: &str = "SHA-256";
 const TARGET_HASH_PREFIX: &str = "00";
 /// Hash iterations per candidate at difficulty 0, which makes 51,200 hashes per solution on average.
@@ -24,8 +24,8 @@ const BASE_HASH_ITERATIONS: u32 = 200;
 /// base64.
 const SOLUTION_BYTES_MAX: usize = 2_048;
 
-/// Creates challenges and verifies solutions with the hex-encoded secret that all nodes share. Not `Debug`,
-/// so that the secret cannot be logged.
+/// Creates challenges and verifies solutions. The field is the hex-encoded signing secret that all nodes
+/// share. The type does not implement `Debug`, so that the secret cannot be logged.
 pub(crate) struct ProofOfWork(pub(super) String);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -59,8 +59,8 @@ impl ProofOfWork {
     }
 
     /// Verifies a `Challenge-Solution` header value. Also accepts a solution one step below `difficulty`,
-    /// because other requests from the same buyer or address can raise the difficulty while the client
-    /// solves.
+    /// because other requests from the same buyer or IP address can raise the difficulty while the client is
+    /// solving the challenge.
     pub(crate) fn verify(
         &self,
         solution: &[u8],
@@ -79,7 +79,8 @@ impl ProofOfWork {
         {
             return Err(SolutionError::Mismatch);
         }
-        // `verify_solution` checks the signature before doing the work that the challenge specifies.
+        // The client cannot force expensive work with a forged `cost`: `verify_solution` checks the signature
+        // first.
         let result = verify_solution(VerifySolutionOptions::new(&challenge, &solution, self.0.as_str()));
         match result {
             Ok(result) if result.verified => Ok(()),

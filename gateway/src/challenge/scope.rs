@@ -1,5 +1,5 @@
-//! The request that an anti-bot challenge is bound to: a request to reserve units, to change a reservation's
-//! quantity, or to join a queue, waitlist or lottery.
+//! Binds an anti-bot challenge to one request. The request may reserve units, change a reservation's
+//! quantity, or join a queue, waitlist or lottery.
 
 use engine::{BuyerId, ProductId};
 use sha2::{Digest, Sha256};
@@ -7,10 +7,10 @@ use uuid::{Builder, Uuid};
 
 use crate::idempotency::IdempotencyKey;
 
-/// Identifies a reservation request and its retries. A solution is valid only within its scope.
+/// Identifies a request and its retries. The solution to a challenge is valid only for that request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ChallengeScope<'a> {
-    /// The request's route. It is included because idempotency keys are scoped by route.
+    /// Included because one idempotency key can name different requests on different routes.
     pub(crate) route: &'static str,
     pub(crate) buyer: &'a BuyerId,
     /// The product's id or, for a request to join a queue, the id of the queue's product group.

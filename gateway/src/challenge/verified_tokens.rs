@@ -1,5 +1,5 @@
-//! Cache of verified CAPTCHA tokens. The CAPTCHA service accepts a token only once, but the client may retry
-//! the request.
+//! Cache of verified CAPTCHA tokens. The CAPTCHA service accepts a token only once, so a retried request is
+//! checked against this cache instead.
 
 use std::time::{Duration, Instant};
 
@@ -8,11 +8,14 @@ use uuid::Uuid;
 
 use crate::limits::{KeyHasher, RateTable};
 
-/// How long a verified token is remembered. It equals the lifetime of a proof-of-work challenge.
+/// How long a verified token is remembered. Proof-of-work challenges, the alternative to CAPTCHAs, are valid
+/// for the same time.
 const TTL: Duration = Duration::from_mins(10);
 
 /// Node-local set of the requests whose CAPTCHA token was verified recently.
 pub(super) struct VerifiedTokens {
+    /// Maps each id to its expiry time. Reuses the rate limiter's table because that table has a fixed
+    /// capacity.
     expiries: RateTable,
     hasher: KeyHasher,
     started_at: Instant,

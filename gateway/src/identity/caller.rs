@@ -30,13 +30,13 @@ pub(crate) struct ApiTokenCaller {
 }
 
 impl ApiTokenCaller {
-    /// Returns the principal that scopes this caller's idempotency keys.
+    /// Returns the namespace of this caller's idempotency keys: the buyer's id, or else a name for the role.
     pub(crate) fn principal(&self) -> &str {
         self.buyer.as_deref().unwrap_or(self.role.principal())
     }
 }
 
-/// Caller of a read endpoint.
+/// What the caller of a read endpoint may see.
 #[derive(Clone, Debug)]
 pub(crate) struct ReadPermission {
     /// Buyer to whose records the read is restricted; `None` allows all records.
@@ -87,13 +87,14 @@ impl Authenticator {
         }
     }
 
-    /// Authorizes a read. A buyer sees only their own records; a token without `Buyer-Id` sees all records.
+    /// Authorizes a read. A buyer sees only their own records; an API token without `Buyer-Id` sees all
+    /// records.
     pub(crate) fn authorize_reader(&self, headers: &HeaderMap) -> Result<ReadPermission, Problem> {
         let Caller { role, buyer } = self.authenticate(headers)?;
         if buyer.as_ref().is_some_and(BuyerId::is_erased) {
-            // Operators may filter by the placeholder id for erased buyers. A service token may not, because
-            // it relays ids from the shop's users, and a user with this id would see every erased buyer's
-            // records.
+            // Erasing a buyer's data replaces their id with one shared placeholder. Viewers and admins may
+            // filter by that placeholder. A service token may not, because it relays ids from the shop's
+            // users, and a user with this id would see every erased buyer's records.
             let is_operator = matches!(role, Some(Role::Viewer | Role::Admin));
             return is_operator
                 .then_some(ReadPermission { buyer, audience: ResponseAudience::Observer })
@@ -107,8 +108,8 @@ impl Authenticator {
         }
     }
 
-    /// Authorizes cancelling a reservation. Returns the buyer that must own it, or `None` if the caller is a
-    /// service that may cancel any reservation.
+    /// Authorizes a change to a reservation. Returns the buyer that must own it, or `None` if the caller is a
+    /// service that may change any reservation.
     pub(crate) fn authorize_buyer_or_service(&self, headers: &HeaderMap) -> Result<Option<BuyerId>, Problem> {
         let Caller { role, buyer } = self.authenticate_rejecting_erased(headers)?;
         match (role, buyer) {
@@ -137,7 +138,7 @@ impl Authenticator {
         headers: &HeaderMap,
         required: Role,
     ) -> Result<ApiTokenCaller, Problem> {
-        // A viewer only reads, so its `Buyer-Id` is at most a filter.
+        // An endpoint for viewers only reads, so it may filter by the placeholder id of erased buyers.
         let Caller { role, buyer } = if required == Role::Viewer {
             self.authenticate(headers)
         } else {
@@ -151,8 +152,8 @@ impl Authenticator {
         }
     }
 
-    /// Requires any API token of this cluster. Ignores JWTs: this guards endpoints without rate limits, where
-    /// even rejecting a JWT would cost a signature check.
+    /// Requires any API token of this cluster. JWTs are ignored, because the calling endpoints have no rate
+    /// limit and even rejecting a JWT would cost a signature check.
     pub(crate) fn require_api_token(&self, headers: &HeaderMap) -> Result<(), Problem> {
         let role = self.tokens.role_from_headers(headers);
         role.map(|_| ()).ok_or_else(|| unauthenticated_problem("a token with the viewer role is required"))
@@ -175,8 +176,8 @@ impl Authenticator {
         matches!(self.buyer_auth, BuyerAuth::Open) || role >= Role::Service
     }
 
-    /// Authenticates the caller. Refuses the placeholder id for erased buyers, because that id owns the
-    /// records of all erased buyers.
+    /// Authenticates the caller, and refuses the buyer id `[erased]`. That placeholder owns the records of
+    /// all buyers whose data was erased.
     fn authenticate_rejecting_erased(&self, headers: &HeaderMap) -> Result<Caller, Problem> {
         let caller = self.authenticate(headers)?;
         if caller.buyer.as_ref().is_some_and(BuyerId::is_erased) {
@@ -187,7 +188,7 @@ impl Authenticator {
     }
 
     fn authenticate(&self, headers: &HeaderMap) -> Result<Caller, Problem> {
-        // Parse `Buyer-Id` first: a malformed header takes precedence over bad credentials.
+        // Parse `Buyer-Id` first, so that a malformed header is reported even if the credentials are bad too.
         let claimed_buyer = parse_buyer_id_header(headers)?;
         let Some(value) = single_header_value(headers, &header::AUTHORIZATION, "Bearer and one token")?
         else {
@@ -278,9 +279,9 @@ fn role_required_problem(required: Role) -> Problem {
 
 #[derive(Clone, Debug)]
 pub enum BuyerAuth {
-    /// The `Buyer-Id` header alone, unverified. Intended for local clusters.
+    /// The `Buyer-Id` header identifies the buyer and is not verified. Intended for local clusters.
     Open,
-    /// The `Buyer-Id` header with a service token. Intended for a shop's backend.
+    /// The `Buyer-Id` header identifies the buyer and needs a service token. Intended for a shop's backend.
     Service,
     /// A JWT signed by the shop's identity provider. Service tokens also work, as in `Service`.
     Jwt(JwtVerifier),

@@ -68,14 +68,15 @@ impl SessionSigner {
         (Session { role, expires_at }, cookies)
     }
 
-    /// Returns the changes that delete the request's cookies for this cluster.
+    /// Returns a `SetCookie` that deletes each of this cluster's session cookies in the request.
     pub(crate) fn deletion_cookies(&self, headers: &HeaderMap) -> Vec<SetCookie> {
         let names = self.keys.iter().map(|(_, key)| self.cookie_name(key));
         let present = names.filter(|name| find_cookie(headers, name).is_some());
         present.map(|name| SetCookie { name, value: String::new(), max_age_secs: 0 }).collect()
     }
 
-    /// Returns the request's session, if it is valid and the request may use it.
+    /// Returns the request's session if its cookie is authentic and unexpired. Ignores the cookie if the
+    /// request has an `Authorization` header or fails [`is_same_origin_script`].
     pub(crate) fn verify(&self, headers: &HeaderMap) -> Option<Session> {
         if !headers.contains_key(header::COOKIE)
             || headers.contains_key(header::AUTHORIZATION)
@@ -93,8 +94,8 @@ impl SessionSigner {
     }
 
     /// Returns a cookie name derived from the cluster name and the token. Cookies ignore ports, so clusters
-    /// on one host need different cookie names. The cluster name alone is not enough, because all local
-    /// clusters share it.
+    /// on one host need different cookie names. The cluster name alone is not enough, because local
+    /// development clusters all have the same name.
     fn cookie_name(&self, key: &hmac::Key) -> String {
         format!("{COOKIE_PREFIX}{}", &self.sign(key, "name")[..8])
     }
@@ -109,8 +110,8 @@ impl SessionSigner {
     }
 }
 
-/// Returns whether a script on one of this listener's own pages, or a client other than a browser, sent the
-/// request. This is the defense against cross-site request forgery.
+/// Returns whether the request comes from a same-origin script or from a client that is not a browser. This
+/// is the defense against cross-site request forgery.
 pub(crate) fn is_same_origin_script(headers: &HeaderMap) -> bool {
     headers.get(SESSION_HEADER).is_some_and(|value| value == "1")
         && headers.get(FETCH_SITE_HEADER).is_none_or(|site| site == "same-origin")

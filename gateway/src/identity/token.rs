@@ -32,8 +32,8 @@ impl Role {
         }
     }
 
-    /// Returns the principal that scopes this role's idempotency keys. It contains a space, so it cannot
-    /// collide with a buyer id.
+    /// Returns the caller name under which this role's idempotency keys are stored. A buyer's keys are stored
+    /// under the buyer's id. The name contains a space, so it cannot collide with a buyer id.
     pub(crate) fn principal(self) -> &'static str {
         match self {
             Role::Viewer => "role viewer",
@@ -89,7 +89,7 @@ impl ApiTokens {
         &self.session_signer
     }
 
-    /// Starts a session, if `token` is known.
+    /// Starts a cookie-based login session, if `token` is known.
     pub(crate) fn start_session(
         &self,
         token: &str,
@@ -123,8 +123,8 @@ impl ApiTokens {
     }
 
     /// Hashes a token under a random per-process key. An attacker cannot construct a collision, and the time
-    /// to compare hashes reveals nothing about the tokens. Comparing the tokens themselves, padded to hide
-    /// their length, would be several times slower, and this runs on every request.
+    /// to compare hashes reveals nothing about the tokens. Hashing is used because every request is checked,
+    /// and comparing tokens padded to a fixed length would be several times slower.
     fn hash(&self, token: &[u8]) -> [u8; 16] {
         SipHasher24::new_with_key(&self.hash_key).hash(token).as_bytes()
     }

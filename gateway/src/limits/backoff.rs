@@ -24,15 +24,15 @@ pub(crate) struct AdaptiveBackoff {
 }
 
 impl AdaptiveBackoff {
-    /// Creates a backoff for a resource that rejections do not consume, such as open streams, connections,
-    /// rate limit tokens or a shard's processing time.
+    /// Creates a backoff for a limit where rejecting a request uses none of the limited resource. Examples
+    /// are the limits on open streams, connections, request rates and a shard's processing time.
     pub(crate) fn new() -> AdaptiveBackoff {
         AdaptiveBackoff::with_ratio(4)
     }
 
-    /// Creates a backoff that allows fewer rejections, for when the node is short of CPU. Rejections consume
-    /// CPU too, because each needs connection handling. See docs/performance.md for the effect under
-    /// overload.
+    /// Creates a backoff for a node that is short of CPU. It aims for fewer rejections than
+    /// [`AdaptiveBackoff::new`], because each rejection also costs CPU time for connection handling. See
+    /// docs/performance.md for the effect under overload.
     pub(crate) fn strict() -> AdaptiveBackoff {
         AdaptiveBackoff::with_ratio(16)
     }
@@ -62,7 +62,7 @@ impl AdaptiveBackoff {
             self.adjust(overdue > ADJUST_INTERVAL);
         }
         let mean_secs = self.delay_secs.load(Relaxed);
-        // Jitter, so that clients rejected together do not retry together.
+        // Add jitter, so that clients that were rejected together do not retry together.
         (mean_secs - mean_secs / 2 + rejection_index % (mean_secs / 2 * 2 + 1)) as u64
     }
 

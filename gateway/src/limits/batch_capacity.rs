@@ -1,8 +1,9 @@
-//! Limits the total body size and the total number of attempts (reservation requests) of the batches in
-//! progress.
+//! Limits the batch requests in progress by their total body size and their total number of attempts. An
+//! attempt is one reservation request in a batch.
 //!
-//! The in-flight limit counts a batch as one request, although it can be a thousand times larger. A batch that
-//! does not fit waits in arrival order, because refusing it would make the client send the whole body again.
+//! The general limit on in-flight requests is not enough, because it counts a batch of 1,000 attempts as one
+//! request. A batch that does not fit waits its turn, because a refusal would make the client send the whole
+//! body again.
 
 use std::time::Instant;
 
@@ -38,7 +39,7 @@ impl BatchCapacity {
         }
     }
 
-    /// Waits until a body of `bytes` may be read. Fails with `overloaded` at `deadline`.
+    /// Waits until there is room to read a body of this size. Fails with `overloaded` at `deadline`.
     pub(crate) async fn acquire_body(
         &self,
         bytes: usize,

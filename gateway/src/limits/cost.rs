@@ -1,5 +1,5 @@
-//! Tests of the rate limiter's memory and CPU cost. Memory is asserted. Timings are only meaningful in a
-//! release build:
+//! Measures the rate limiter's memory and CPU cost. One test asserts a memory limit. The other prints
+//! timings, which are meaningful only in a release build:
 //! `cargo test --release -p gateway --lib limits::cost -- --ignored --nocapture`.
 
 use std::hint::black_box;
@@ -30,7 +30,7 @@ fn new_limiter() -> Limiter {
 
 fn admit(limiter: &Limiter, client: u32, headers: &HeaderMap) {
     let client = IpAddr::V4(Ipv4Addr::from_bits(client));
-    // Admitting and rejecting cost about the same.
+    // The result is ignored, because admitting and rejecting a request cost about the same.
     drop(black_box(limiter.admit_request(Some(client), headers)));
 }
 
@@ -69,10 +69,11 @@ fn print_check_timings() {
     }
 }
 
-/// Returns the nanoseconds per check in thread CPU time, which excludes other load on the machine.
+/// Returns the nanoseconds per rate limit check. It uses thread CPU time to exclude other load on the
+/// machine.
 fn nanos_per_check(limiter: &Limiter, clients: u32, headers: &HeaderMap) -> f64 {
     const CHECKS: u32 = 2_000_000;
-    // A stride coprime to `clients` visits every client in an order that defeats prefetching.
+    // The stride is coprime to `clients`, so it visits every client, in an order that defeats prefetching.
     let mut client = 0;
     let elapsed = cpu_time_of(|| {
         for _ in 0..CHECKS {

@@ -7,8 +7,8 @@ use std::net::{IpAddr, SocketAddr};
 
 use axum::http::{HeaderMap, HeaderName};
 
-/// Header in which trusted proxies report the client address. Only the configured header is read. A proxy
-/// passes the other header through unchanged, so a client could forge that header.
+/// The header in which trusted proxies report the client address. Only the configured header is read, because
+/// a proxy passes the other header through unchanged and a client could forge it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ForwardedHeader {
     #[default]

@@ -8,7 +8,7 @@ const RATELIMIT_POLICY: HeaderName = HeaderName::from_static("ratelimit-policy")
 const RATELIMIT: HeaderName = HeaderName::from_static("ratelimit");
 
 /// Maximum number of steps between an empty and a full quota. Each step has a precomputed `RateLimit` header.
-/// If the burst exceeds this number, the remaining quota is rounded down to the nearest step.
+/// If the burst size exceeds this number, the reported remaining quota is rounded down to a step.
 const QUOTA_STEPS_MAX: u32 = 256;
 
 /// A rate limit as advertised to clients.
@@ -18,7 +18,7 @@ pub(crate) struct RateLimitPolicy {
     burst: u32,
     token_refill_secs: u64,
     policy_value: HeaderValue,
-    /// `RateLimit` values, indexed by step.
+    /// Precomputed `RateLimit` header values, from an empty quota to a full one.
     remaining_values: Box<[HeaderValue]>,
 }
 

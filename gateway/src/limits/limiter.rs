@@ -1,5 +1,4 @@
-//! All limits of a node, in the order in which they apply to a request. An attempt is a request to reserve or
-//! purchase units.
+//! Applies a node's connection limits, rate limits and load shedding to incoming requests.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -31,8 +30,8 @@ const CONNECTION_LIMIT_NAME: &str = "connections";
 /// addresses, completes each request within milliseconds and retries rejected ones.
 const WEBHOOKS_PER_CLIENT_MAX: usize = 64;
 
-/// Rate and connection limits. `Default` disables them; the node's defaults come from its configuration
-/// schema.
+/// Rate and connection limits. `Default` disables them. The defaults for a real node are set in the
+/// configuration schema instead.
 #[derive(Clone, Debug)]
 pub struct LimiterConfig {
     /// Request rate per IPv4 address or IPv6 /64.
@@ -98,8 +97,8 @@ pub(crate) struct AdmittedRequest<'l> {
     pub(crate) client: Option<IpAddr>,
     /// Remaining per-address quota, if that limit applies.
     pub(crate) quota: Option<RemainingQuota<'l>>,
-    /// Whether the caller may ask for the request to be traced. On a rate-limited listener, this requires an
-    /// API token.
+    /// Whether the caller may ask for the request to be traced. If the HTTP listener applies rate limits,
+    /// only callers with an API token may.
     pub(crate) may_request_trace: bool,
 }
 
@@ -153,7 +152,8 @@ impl Limiter {
         self.connections.try_acquire(peer).ok_or_else(|| self.refuse_connection(detail))
     }
 
-    /// Records a connection that closed without a parseable request. Such connections still cost CPU.
+    /// Records a connection that closed without a parseable request. Such connections still cost CPU, so
+    /// [`Limiter::admit_connection`] refuses a client that opens too many.
     pub(crate) fn record_unused_connection(&self, peer: IpAddr) {
         if let Some(tracker) = self.unused_connections.as_ref().filter(|_| !self.is_exempt_peer(peer)) {
             tracker.record(&client_network(peer));
@@ -167,7 +167,7 @@ impl Limiter {
             .with_retry_after(1)
     }
 
-    /// Returns whether `peer` is a trusted proxy or an unlimited address.
+    /// Returns whether `peer` is a trusted proxy or is in one of the exempt networks.
     fn is_exempt_peer(&self, peer: IpAddr) -> bool {
         self.is_exempt_address(peer) || self.limits.proxies.is_trusted(peer)
     }
@@ -184,8 +184,8 @@ impl Limiter {
         Ok(AdmittedRequest { client, quota, may_request_trace: role.is_some() })
     }
 
-    /// Counts a request, or an attempt of a batch, against the per-address and global rate limits. Returns the
-    /// remaining per-address quota.
+    /// Counts an HTTP request, or one item of a batch request, against the per-address and global rate
+    /// limits. Returns the remaining per-address quota.
     pub(crate) fn take_rate_tokens(
         &self,
         client: Option<IpAddr>,
@@ -212,8 +212,8 @@ impl Limiter {
         Ok(())
     }
 
-    /// Admits a request that is part of paying for a reservation. The global rate limit applies only if the
-    /// request gets no [priority](PaymentPriority).
+    /// Admits a request that is part of paying for a reservation. The request skips the global rate limit if
+    /// [`PaymentPriority`] exempts it.
     pub(crate) fn admit_payment(
         &self,
         kind: PaymentRequestKind,
@@ -259,13 +259,13 @@ impl Limiter {
         }
     }
 
-    /// Acquires a stream permit. A client may have as many streams as connections.
+    /// Acquires a permit for a server-sent event stream. A client may have as many streams as connections.
     pub(crate) fn acquire_stream_permit(&self, client: Option<IpAddr>) -> Option<ClientPermit> {
         client.map_or_else(|| Some(ClientPermit::default()), |client| self.streams.try_acquire(client))
     }
 
-    /// Acquires a permit for an inbound webhook. The limit is needed because the signature can only be
-    /// checked after the whole body has arrived.
+    /// Acquires a permit for an inbound webhook. Concurrency is limited because anyone can keep such a
+    /// request open: its signature can only be checked after the whole body has arrived.
     pub(crate) fn acquire_webhook_permit(&self, client: Option<IpAddr>) -> Option<ClientPermit> {
         client.map_or_else(|| Some(ClientPermit::default()), |client| self.webhooks.try_acquire(client))
     }
@@ -324,8 +324,8 @@ impl Limiter {
         }
     }
 
-    /// Returns whether the request has a viewer or admin token. Service tokens do not count, because they
-    /// carry buyer traffic.
+    /// Returns whether the request has a viewer or admin token. Service tokens do not count, because a
+    /// merchant's backend uses them to send requests on behalf of buyers.
     pub(crate) fn has_operator_token(&self, headers: &HeaderMap) -> bool {
         matches!(self.api_tokens.role_from_headers(headers), Some(Role::Viewer | Role::Admin))
     }

@@ -14,11 +14,13 @@ const UNLIMITED: usize = usize::MAX;
 
 /// Adaptive concurrency limit per shard.
 ///
-/// There is no limit while the queue delay is within the target. Above it, the limit is the number of
-/// requests that the shard serves in the target time, which by Little's law restores the target delay. The
-/// shedder acts on the number of in-flight requests because that number is known immediately, whereas a
-/// request's delay is known only afterwards. The limit is lifted once the delay is within the target and less
-/// than half of the limit is in use.
+/// There is no limit while the queue delay is within the target. When the delay exceeds the target, the limit
+/// becomes the number of requests that the shard serves in the target time. By Little's law, that restores
+/// the target delay. The limit is lifted once the delay is within the target and less than half of the limit
+/// is in use.
+///
+/// The shedder limits the number of in-flight requests because that number is known immediately, whereas a
+/// request's delay is known only afterwards.
 pub(crate) struct LoadShedder {
     delay_target: Duration,
     shards: Box<[ShardLimit]>,
@@ -181,7 +183,8 @@ mod tests {
             for (enqueued_at, _permit) in queue.drain(..queue.len().min(20)) {
                 queue_delay = now - enqueued_at;
                 stats.served += 1;
-                // Skip the backlog that built up before the shedder could react.
+                // Ignore waits in the first three seconds, when a backlog builds up before the shedder can
+                // react.
                 if millis > 3_000 {
                     stats.longest_wait = stats.longest_wait.max(queue_delay);
                 }

@@ -8,10 +8,13 @@
 //! 4. Rate of reservation requests per buyer.
 //! 5. Queue delay at the target shard ([`load_shedder`]).
 //!
-//! Status polls by waiting buyers skip steps 2 to 4, and have their own limits ([`polls`]). A batch request
-//! is first checked against the node's capacity for batches ([`batch_capacity`]), and then each reservation or
-//! purchase in it goes through steps 2 to 5. Payments for existing reservations skip step 5, and have their
-//! own rate for step 3 ([`payment_priority`]).
+//! Three kinds of request are treated differently:
+//!
+//! - Status polls by buyers who wait for stock skip steps 2 to 4, and have their own limits ([`polls`]).
+//! - A batch request is first checked against the node's capacity for batches ([`batch_capacity`]). Each
+//!   reservation or purchase in the batch then goes through steps 2 to 5.
+//! - Payments for existing reservations skip step 5, and have their own rate for step 3
+//!   ([`payment_priority`]).
 
 mod backoff;
 mod batch_capacity;

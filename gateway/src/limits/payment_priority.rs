@@ -6,7 +6,8 @@
 //! bounds both a client's invalid requests and its concurrent requests, such as those whose body never
 //! arrives.
 //!
-//! Valid requests are bounded too: each [`PaymentRequestKind`] has a bucket for the whole node, at the global rate.
+//! Valid requests are bounded too: each [`PaymentRequestKind`] also has a bucket for the whole node, which
+//! refills at the node's global rate limit.
 
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
@@ -48,7 +49,8 @@ pub(crate) fn classify_payment_request<B>(request: &Request<B>) -> Option<Paymen
         Some((id, step)) => {
             (id, matches!(step, "contact" | "payment" | "checkout" | "confirm" | "release" | "stream"))
         }
-        // The shop sets the charges on the reservation, and the buyer reads the payment's outcome from it.
+        // These count as payment steps because the merchant adds shipping and tax with PATCH, and the buyer
+        // reads the payment's outcome with GET.
         None => (rest, matches!(*request.method(), Method::GET | Method::PATCH)),
     };
     let kind = if request.method().is_safe() { PaymentRequestKind::Read } else { PaymentRequestKind::Write };
@@ -73,8 +75,8 @@ impl PaymentPriority {
     pub(super) fn new(global: Option<Rate>, api_tokens: ApiTokens) -> PaymentPriority {
         PaymentPriority {
             full_at_by_client: RateTable::default(),
-            // Refusals by these buckets are neither sent nor counted, because a request above this rate falls
-            // back to the global limit.
+            // These buckets need no error message or refusal counter. A request above their rate is not
+            // refused; it is only subject to the normal global limit.
             per_kind: global.map(|rate| TokenBuckets::new("global", rate, "", Counter::default())),
             api_tokens,
             hasher: KeyHasher::default(),
@@ -88,7 +90,7 @@ impl PaymentPriority {
         full_at_after_taking(full_at, self.started_at.elapsed()).is_some()
     }
 
-    /// Counts a request against the node's rate for `step`, and returns whether it is within that rate.
+    /// Counts a request against the node's rate for `kind`, and returns whether it is within that rate.
     pub(super) fn take_node_token(&self, kind: PaymentRequestKind) -> bool {
         self.per_kind.as_ref().is_none_or(|buckets| buckets.take_token(&kind).is_ok())
     }
@@ -115,14 +117,16 @@ impl PaymentPriority {
         }
     }
 
-    /// Returns the key of the caller's bucket, or `None` for a service token that names no buyer. If all
-    /// requests of a shop's backend shared a bucket, a few failures would take the priority from every buyer.
+    /// Returns the key of the caller's bucket, or `None` for a merchant's backend (a service token) that
+    /// names no buyer. If all of that backend's requests shared a bucket, a few failures would take the
+    /// priority from every buyer.
     fn bucket_key(&self, client: Option<IpAddr>, headers: &HeaderMap) -> Option<HashedKey> {
         match (client, headers.get("buyer-id")) {
             (Some(client), _) => Some(self.hasher.hash_key(&client)),
             (None, Some(buyer)) => Some(self.hasher.hash_key(buyer)),
             (None, None) if self.api_tokens.role_from_headers(headers) >= Some(Role::Service) => None,
-            // A JWT stands for its buyer. Callers without credentials share a bucket.
+            // A JWT identifies one buyer, so it serves as the key. Callers without credentials share a
+            // bucket.
             (None, None) => Some(self.hasher.hash_key(&headers.get(AUTHORIZATION))),
         }
     }

@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// Mask of an IPv6 /64 prefix.
 const IPV6_PREFIX_MASK: u128 = !(u64::MAX as u128);
 
-/// Returns the address under which a client is limited: its IPv4 address or its IPv6 /64, the smallest
-/// network that an ISP assigns to a customer.
+/// Returns the address that identifies a client for limiting: its IPv4 address, or its IPv6 /64 prefix. A /64
+/// is the smallest network that an ISP assigns to a customer.
 pub(super) fn client_network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & IPV6_PREFIX_MASK).into(),
@@ -16,8 +16,8 @@ pub(super) fn client_network(address: IpAddr) -> IpAddr {
     }
 }
 
-/// Counts of the permits that each client holds. Clients without permits have no entry, so the map is bounded
-/// by the number of permits.
+/// Limits the number of permits that each client holds. Clients without permits have no entry in `counts`, so
+/// the map's size is bounded by the number of permits.
 pub(super) struct PerClientLimit {
     permits_max: usize,
     counts: PermitCounts,

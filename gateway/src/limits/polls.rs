@@ -1,8 +1,9 @@
-//! Limits on polls: the reads that buyers repeat while they wait in a list (a queue, a waitlist or a draw,
-//! which is a lottery).
+//! Rate limits on polls: the status requests that buyers repeat while they wait in a list (a queue, waitlist
+//! or lottery).
 //!
-//! Thousands of waiting buyers can share an address, so successful polls are limited only per buyer. Failed
-//! polls are limited per address, because each costs a signature check or a query to the leader.
+//! Thousands of waiting buyers can share an IP address, so successful polls are limited only per buyer.
+//! Failed polls are limited per address, because each costs a JWT signature check or a query to a shard's
+//! leader.
 
 use std::net::IpAddr;
 
@@ -18,15 +19,16 @@ use crate::backend_api::SubmitError;
 use crate::metrics::Metrics;
 use crate::problem::{ErrorCode, Problem, ProblemExtension};
 
-/// Rate limit on one buyer's polls. Clients that follow `poll_after_seconds` poll a list at most once per
-/// second, and may wait on dozens of lists. Not configurable, because a lower rate would refuse buyers who
-/// follow that instruction.
+/// Rate limit on one buyer's polls. Responses tell a client to poll each list at most once per second, and a
+/// buyer may wait in dozens of lists. The rate is not configurable, because a lower one would refuse buyers
+/// who follow that instruction.
 const BUYER_POLL_RATE: &str = "50/s burst 100";
-/// The rate of polls with invalid credentials that an address may send, as a multiple of `per_ip`. It is
-/// large because above this rate even valid JWTs from the address are refused, unless they are cached.
+/// The rate of polls with invalid credentials that an address may send, as a multiple of the `per_ip` rate
+/// limit. The factor is large because, above this rate, even valid JWTs from the address are refused unless
+/// they were verified earlier.
 const CREDENTIAL_FAILURES_FACTOR: u32 = 50;
-/// Maximum concurrent polls that wait for one shard's leader. It keeps the polls of a shard without a leader
-/// from filling `limits.in_flight`.
+/// Maximum concurrent polls that wait for one shard's leader. Without it, polls of a leaderless shard could
+/// use up the node's limit on concurrent requests (`limits.in_flight`).
 const LEADER_QUERIES_PER_SHARD: usize = 128;
 const FAILED_POLL_LIMIT_NAME: &str = "poll_miss";
 
@@ -34,7 +36,7 @@ const FAILED_POLL_LIMIT_NAME: &str = "poll_miss";
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum PollFailure {
     InvalidCredentials,
-    /// The leader found no such entry or list.
+    /// The shard's leader found that the list does not exist, or that the buyer is not in it.
     NotFound,
 }
 
@@ -97,7 +99,7 @@ impl PollLimits {
         self.tracker(failure)?.wait_time(&client?).map(ceil_secs)
     }
 
-    /// Counts and returns the refusal of a client that must wait for [`PollLimits::wait_secs`].
+    /// Counts a refused poll in the metrics, and returns an error that tells the client to wait `wait_secs`.
     pub(crate) fn refusal_problem(&self, wait_secs: u64) -> Problem {
         self.failures_refused.inc();
         let detail = "too many polls from this address had invalid credentials or found nothing; join before \

@@ -7,7 +7,7 @@ use ipnet::IpNet;
 
 use super::forwarded::ForwardedHeader;
 
-/// Maximum length of a proxy chain.
+/// Maximum number of addresses that are read from a forwarding header.
 const PROXY_CHAIN_LENGTH_MAX: usize = 16;
 
 /// Proxies whose forwarding header is trusted.

@@ -7,8 +7,8 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use governor::nanos::Nanos;
 use governor::state::StateStore;
 
-/// Number of entries in a row. Ten slots (a key tag and a time each) and the row's lock fill two cache lines,
-/// which the CPU fetches together.
+/// Number of entries in a row. Ten slots and the row's lock fill two cache lines, which the CPU fetches
+/// together.
 const SLOTS_PER_ROW: usize = 10;
 /// Number of rows that are allocated together. Such a chunk is 64 KiB and is allocated on first use, which
 /// takes a few microseconds.
@@ -17,9 +17,9 @@ const CHUNK_COUNT: usize = 256;
 
 /// Set-associative map from a key to the time at which its token bucket is full again.
 ///
-/// A past time is equivalent to no entry, so the table needs no sweeping: a new key evicts the entry with the
-/// earliest time in its row. The heaviest users are therefore kept longest, however many other keys arrive.
-/// The table holds 1.3 million entries in 16 MiB.
+/// A time in the past is equivalent to no entry, so the table needs no periodic cleanup. A new key evicts the
+/// entry with the earliest time in its row. The keys that have used the most tokens have the latest times, so
+/// they are kept longest, however many other keys arrive. The table holds 1.3 million entries in 16 MiB.
 ///
 /// Keys are distinguished by 49 bits of a keyed hash. With a million entries, the chance that a new key
 /// shares another's bucket is one in hundreds of millions, and an attacker cannot search for a collision.

@@ -1,5 +1,5 @@
-//! Tracks how far a buyer or client exceeds a normal rate. The result is its suspicion level, which is 0
-//! within that rate.
+//! Tracks how far a buyer or client address exceeds a normal request rate. The excess is the caller's
+//! suspicion level. The level is 0 while the caller stays within the rate.
 
 use std::hash::Hash;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Keyed token buckets.
+//! Rate limiting with one token bucket per key, such as a client's IP address.
 
 use std::hash::Hash;
 use std::sync::Arc;
@@ -38,7 +38,8 @@ pub(crate) struct RemainingQuota<'b> {
 pub(super) struct UptimeClock(Instant);
 
 impl TokenBuckets {
-    /// Creates the buckets of the limit `name`. `refusal_detail` is the error message for a refused request.
+    /// Creates the buckets for one rate limit. `name` identifies the limit in response headers, and
+    /// `refusal_detail` is the error message for a refused request.
     pub(super) fn new(
         name: &'static str,
         rate: Rate,

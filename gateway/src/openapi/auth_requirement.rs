@@ -72,7 +72,7 @@ impl AuthRequirement {
             }
             (_, BuyerAuth::Open) => vec![SecurityRequirement::default(), scheme(TOKEN_SCHEME)],
         };
-        // Browsers send the session cookie only to these paths.
+        // The session cookie is scoped to `/v1`, so browsers do not send it to other paths.
         if path.starts_with("/v1/") {
             requirements.push(scheme(SESSION_SCHEME));
         }

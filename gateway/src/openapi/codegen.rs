@@ -1,5 +1,5 @@
-//! Rewrites derived schemas into forms that code generators turn into named, shared types. It works on JSON
-//! because utoipa's types cannot express all of these forms.
+//! Rewrites the OpenAPI schemas that utoipa derives, so that client code generators produce named, shared
+//! types. The rewriting is done on JSON, because utoipa's types cannot express all of the new schemas.
 
 use serde_json::{Map, Value, json};
 
@@ -23,9 +23,9 @@ pub(super) fn referenced_name(schema: &Value) -> Option<&str> {
     schema["$ref"].as_str()?.strip_prefix(SCHEMA_REF_PREFIX)
 }
 
-/// Turns a struct with a flattened, tagged enum into a discriminated union of named objects, such as `Event`
-/// into `OrderEvent`, `RefundEvent` and so on. The derived form is `allOf: [enum, struct]`, and generators
-/// reject a union inside `allOf`. Returns `None` if the schema has another form.
+/// Turns a struct with a flattened, tagged enum into a discriminated union of named objects. For example,
+/// `Event` becomes a union of `OrderEvent`, `RefundEvent` and so on. utoipa derives `allOf: [enum, struct]`,
+/// and generators reject a union inside `allOf`. Returns `None` if the schema has another form.
 fn extract_named_variants(schemas: &mut Map<String, Value>, name: &str) -> Option<()> {
     let derived = schemas.get(name)?;
     let [flattened, common] = derived["allOf"].as_array()?.as_slice() else { return None };
@@ -63,9 +63,9 @@ fn pascal_case(snake_case: &str) -> String {
     words.map(|(first, rest)| first.to_ascii_uppercase() + rest).collect()
 }
 
-/// Moves the list of a response's error codes out of `allOf: [Problem, codes]`. Validators treat both forms
-/// alike, but generators reuse the `Problem` type only if it is alone in `allOf`. Otherwise they create a type
-/// for each status of each route.
+/// Moves an error response's list of codes from `allOf: [Problem, codes]` to the schema's `properties`.
+/// Validators treat both forms alike, but generators reuse the `Problem` type only if it is alone in `allOf`.
+/// Otherwise they create a type for each status of each route.
 fn reuse_problem_schema(response: &mut Value) -> Option<()> {
     let schema = response.pointer_mut("/content/application~1problem+json/schema")?;
     let mut codes = schema["allOf"].as_array_mut()?.pop()?;
@@ -73,7 +73,7 @@ fn reuse_problem_schema(response: &mut Value) -> Option<()> {
     Some(())
 }
 
-/// Adjusts free-form objects and nullable enums at any depth.
+/// Rewrites free-form objects and nullable enums, at any depth, into forms that generators handle well.
 fn adjust_fields(value: &mut Value) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(adjust_fields),
@@ -87,7 +87,7 @@ fn adjust_fields(value: &mut Value) {
             } else if kind.is_array()
                 && let Some(Value::Array(mut names)) = schema.remove("enum")
             {
-                // Otherwise openapi-python-client generates three copies of the enum.
+                // Use `oneOf` for a nullable enum, or openapi-python-client generates three copies of it.
                 names.retain(|name| !name.is_null());
                 schema.remove("type");
                 let alternatives =

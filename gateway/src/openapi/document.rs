@@ -1,4 +1,4 @@
-//! The parts of the OpenAPI document that all routes share, and its serialization.
+//! Builds the parts of the OpenAPI document that all routes share, and serializes the finished document.
 
 use utoipa::openapi::security::{ApiKey, ApiKeyValue, HttpAuthScheme, HttpBuilder, SecurityScheme};
 use utoipa::openapi::{ComponentsBuilder, InfoBuilder, LicenseBuilder, OpenApi, OpenApiBuilder, Tag};
@@ -10,13 +10,15 @@ use crate::identity::BuyerAuth;
 
 const INTRODUCTION: &str = include_str!("introduction.md");
 
-/// Description of the session's security scheme. The scheme declares the `Flashsale-Session` header instead
-/// of the cookie, because the cookie's name differs between clusters.
+/// Description of the security scheme for operator console sessions. The scheme declares the
+/// `Flashsale-Session` header instead of the session cookie, because the cookie's name differs between
+/// clusters.
 const SESSION_DESCRIPTION: &str = "The operator console's session. `POST /v1/session` exchanges an API token for an \
      HttpOnly cookie with the token's role. A node accepts the cookie only on same-origin requests that have \
      the header `Flashsale-Session: 1` and no `Authorization` header.";
 
-/// Builds the document for `operations`, without their paths and schemas, which the router adds.
+/// Builds the document's info, tags and security schemes, and the error responses of `operations`. The router
+/// adds the paths and the remaining schemas later.
 pub(crate) fn base_document(operations: &[&ApiOperation], tags: Vec<Tag>, buyer_auth: &BuyerAuth) -> OpenApi {
     let token = HttpBuilder::new().scheme(HttpAuthScheme::Bearer);
     let token = token.description(Some(token_description(buyer_auth)));
@@ -38,7 +40,7 @@ pub(crate) fn base_document(operations: &[&ApiOperation], tags: Vec<Tag>, buyer_
     OpenApiBuilder::new().info(info).components(Some(components.build())).tags(Some(tags)).build()
 }
 
-/// Serializes the complete document, adjusted for code generators and with examples.
+/// Adjusts the complete document for client code generators, adds examples, and serializes the result.
 pub(crate) fn to_json(document: &OpenApi) -> Vec<u8> {
     let mut document = serde_json::to_value(document).expect("the document has only string keys");
     codegen::adjust_for_generators(&mut document);

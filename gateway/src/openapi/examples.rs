@@ -1,5 +1,5 @@
-//! Examples of request and response bodies. Together they describe one sale. The gateway's tests send the
-//! requests, and `conformance/python-client` validates every example against its schema.
+//! Example request and response bodies for the OpenAPI document. Together they describe one sale. The
+//! gateway's tests send the requests, and `conformance/python-client` checks each example against its schema.
 
 use serde_json::{Map, Value, json};
 
@@ -12,8 +12,8 @@ pub(super) const ORDER_ID: &str = "01a2b246-ee72-7001-9893-dd1f1ec90792";
 pub(super) const REFUND_ID: &str = "01a2b246-f65e-7001-85ba-8db68b4f09af";
 const CREATED_AT: &str = "2026-11-27T18:00:02.711Z";
 
-/// Adds examples to the document's schemas and operations. Skips an example whose schema is not in the
-/// document.
+/// Adds the examples to the schemas and operations of the OpenAPI `document`. Skips an example whose schema
+/// is not in the document.
 pub(super) fn add_to_document(document: &mut Value) {
     let mut examples: Map<String, Value> = request_examples()
         .into_iter()

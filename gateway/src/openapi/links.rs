@@ -1,4 +1,4 @@
-//! OpenAPI links from a returned object to the operations that accept it.
+//! OpenAPI links. They say which operations a client can call with the ids in a returned object.
 
 use utoipa::ToSchema;
 
@@ -8,7 +8,7 @@ use crate::view::{
     ProductJson, QueuePlaceJson, RefundJson, ReservationJson, ReturnJson, StockJson, WaitlistEntryJson,
 };
 
-/// An operation id and its parameters, each paired with the response field that supplies its value.
+/// An operation id, and pairs of a parameter name and the response field that supplies the parameter's value.
 pub(crate) type LinkTarget = (&'static str, &'static [(&'static str, &'static str)]);
 
 pub(crate) trait ResponseObject: ToSchema {

@@ -1,7 +1,7 @@
-//! The OpenAPI document of a listener.
+//! Builds the OpenAPI document that describes the routes served on one HTTP port.
 //!
-//! Each route is described by an [`ApiOperation`] next to its handler. Schemas are derived from the request and
-//! response types, and error codes come from [`ErrorCode`](crate::ErrorCode).
+//! Each route is described by an [`ApiOperation`] next to its handler. Schemas are derived from the request
+//! and response types, and error codes come from [`ErrorCode`](crate::ErrorCode).
 
 mod auth_requirement;
 mod codegen;

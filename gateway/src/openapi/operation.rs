@@ -31,13 +31,13 @@ pub(crate) const REPLAYED_HEADER_DOC: (&str, &str) = (
 pub(crate) struct ApiOperation {
     pub(crate) method: HttpMethod,
     pub(crate) path: &'static str,
-    /// The `operationId`, which links refer to.
+    /// The `operationId`. OpenAPI links in the responses of other operations refer to it.
     pub(crate) id: &'static str,
     schemas: Vec<(String, RefOr<Schema>)>,
     pub(crate) summary: &'static str,
     description: &'static str,
     auth_requirement: AuthRequirement,
-    /// Whether the signed `ticket` query parameter of a stream URL can replace other credentials.
+    /// Whether a short-lived signed token in the `ticket` query parameter can replace other credentials.
     accepts_ticket: bool,
     parameters: Vec<Parameter>,
     body: Option<RequestBody>,
@@ -109,7 +109,8 @@ impl ApiOperation {
         self
     }
 
-    /// Allows the ticket (a short-lived signed token) in a `stream_url` as a credential.
+    /// Accepts the `ticket` query parameter as a credential. The API puts a ticket in each `stream_url` that
+    /// it returns.
     pub(crate) fn accepts_ticket(self) -> ApiOperation {
         let description = "The ticket from a `stream_url`. Use it instead of other credentials.";
         ApiOperation { accepts_ticket: true, ..self }.parameters([parameters::query(
@@ -180,7 +181,7 @@ impl ApiOperation {
         self.parameters(parameters::pagination(cursor_schema)).response(200, response)
     }
 
-    /// Adds the schema of `T` and those that it refers to.
+    /// Adds the schema of `T` and every schema that `T` refers to.
     fn add_schemas<T: ToSchema>(&mut self) {
         self.schemas.push((T::name().into(), T::schema()));
         T::schemas(&mut self.schemas);
@@ -198,7 +199,8 @@ impl ApiOperation {
         let content = Content::new(schema);
         let mut response =
             ResponseBuilder::new().description(description).content(content_type, content.clone());
-        // Code generators drop a response unless they know one of its media types.
+        // Client code generators drop a response unless they know one of its media types, so also list
+        // `text/plain`.
         if content_type == "application/openmetrics-text" {
             response = response.content("text/plain", content);
         }
@@ -225,7 +227,7 @@ impl ApiOperation {
         responses::codes_by_status(&self.error_codes, self.body.is_some() || self.requires_empty_body)
     }
 
-    /// Pairs the description with its handler, dropping links to operations that are not in `served_ids`.
+    /// Pairs this operation with its handler. Drops OpenAPI links to operations that are not in `served_ids`.
     pub(crate) fn into_route<S>(
         self,
         handler: MethodRouter<S>,
@@ -248,7 +250,7 @@ impl ApiOperation {
             .securities(Some(securities))
             .request_body(self.body);
         let mut parameters = self.parameters;
-        // A buyer's JWT already identifies the buyer.
+        // A buyer's JWT already identifies the buyer, so the buyer id header is optional.
         if matches!(buyer_auth, BuyerAuth::Jwt(_)) {
             parameters
                 .iter_mut()

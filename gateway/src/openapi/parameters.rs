@@ -1,4 +1,4 @@
-//! Path, query and header parameters.
+//! Builds the path, query and header parameters of the OpenAPI document.
 
 use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
 use utoipa::openapi::schema::{ObjectBuilder, Type};
@@ -17,12 +17,10 @@ pub(crate) fn required(parameter: Parameter) -> Parameter {
     ParameterBuilder::from(parameter).required(Required::True).build()
 }
 
-/// Returns an optional query parameter.
 pub(crate) fn query(name: &str, schema: Object, description: &str) -> Parameter {
     parameter(ParameterIn::Query, name, schema, description)
 }
 
-/// Returns an optional header.
 pub(crate) fn header(name: &str, schema: Object, description: &str) -> Parameter {
     parameter(ParameterIn::Header, name, schema, description)
 }
@@ -55,7 +53,8 @@ pub(super) fn pagination(cursor_schema: Object) -> [Parameter; 2] {
     ]
 }
 
-/// Returns the `status` query parameter of a list. `plural_noun` names its items, such as "orders".
+/// Returns the `status` query parameter of a list endpoint. `plural_noun` names the listed items, such as
+/// "orders".
 pub(crate) fn status_filter<T: ApiEnum>(plural_noun: &str) -> Parameter {
     query("status", schemas::enum_of::<T>(), &format!("Only return {plural_noun} with this status."))
 }
@@ -77,7 +76,7 @@ pub(crate) fn consistent_flag() -> Parameter {
     query("consistent", Object::with_type(Type::Boolean), description)
 }
 
-/// Returns the path parameters of `path`.
+/// Returns one parameter for each placeholder, such as `{id}`, in `path`.
 pub(super) fn path_parameters_of(path: &str) -> Vec<Parameter> {
     let pairs = path.split('/').zip(path.split('/').skip(1));
     pairs.filter_map(|(collection, segment)| path_parameter(collection, segment)).collect()

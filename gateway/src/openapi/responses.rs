@@ -1,4 +1,4 @@
-//! Shared response definitions: problems (RFC 9457 errors), objects, lists and headers.
+//! OpenAPI definitions that many responses share: problems (RFC 9457 errors), objects, lists and headers.
 
 use std::collections::BTreeMap;
 
@@ -82,8 +82,8 @@ pub(super) fn problem_schema() -> Object {
     optional.into_iter().fold(problem, |problem, (name, member)| problem.property(name, member)).build()
 }
 
-/// Returns the schema of one result in a batch of reservation or purchase requests: a reservation, or the
-/// fields of an error.
+/// Returns the schema of one result in the response to a batch of reservation or purchase requests. The
+/// result holds either a reservation or the fields of an error.
 pub(crate) fn batch_result_schema(reservation_schema: &str) -> Object {
     let described = |schema: Object, text: &str| ObjectBuilder::from(schema).description(Some(text));
     let description = "The result of one attempt. It has `reservation` if `status` is 201. Otherwise it has \
@@ -102,7 +102,8 @@ pub(crate) fn batch_result_schema(reservation_schema: &str) -> Object {
         .build()
 }
 
-/// Returns a response with an object of the schema `name`, and links to the operations that accept it.
+/// Returns a response whose body has the schema `name`. `links` lists the operations that can be called with
+/// values from that body.
 pub(super) fn object_response(name: &str, description: &str, links: &[LinkTarget]) -> Response {
     let content = Content::new(Some(Ref::from_schema_name(name)));
     let mut response = ResponseBuilder::new().description(description).content(JSON_MEDIA_TYPE, content);
@@ -136,8 +137,8 @@ pub(super) fn response_header(schema: Object, description: &str) -> Header {
     HeaderBuilder::new().schema(Some(schema)).description(Some(description)).build()
 }
 
-/// Groups a route's error codes by HTTP status. Routes that read a body also get each code's additional
-/// statuses, such as 413.
+/// Groups a route's error codes by HTTP status. If the route reads a request body, a code is also listed
+/// under its other possible statuses, such as 413.
 pub(super) fn codes_by_status(codes: &[ErrorCode], has_body: bool) -> BTreeMap<u16, Vec<ErrorCode>> {
     let mut codes_by_status: BTreeMap<u16, Vec<ErrorCode>> = BTreeMap::new();
     for code in ErrorCode::ALL.into_iter().filter(|code| codes.contains(code)) {

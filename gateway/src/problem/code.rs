@@ -7,9 +7,9 @@ use axum::http::StatusCode;
 pub enum ErrorCode {
     /// A rate limit or the limit on stored idempotency keys was exceeded.
     RateLimited,
-    /// The request was shed before any work was done.
+    /// The server is overloaded and rejected the request before doing any work.
     Overloaded,
-    /// The request is malformed. The detail names the field and its valid values.
+    /// The request is malformed. The response's `detail` names the invalid field and its valid values.
     InvalidRequest,
     IdempotencyKeyMissing,
     /// Credentials are missing or invalid.
@@ -20,18 +20,18 @@ pub enum ErrorCode {
     NotFound,
     /// The idempotency key was already used for a different request.
     IdempotencyKeyReused,
-    /// `If-Match`, `If-None-Match`, `expected_sold` or `expected_amount` does not match.
+    /// A precondition is not met: the `If-Match` or `If-None-Match` header, or the request's `expected_sold`
+    /// or `expected_amount` field.
     PreconditionFailed,
     /// The reservation request requires a solved anti-bot challenge.
     ChallengeRequired,
-    /// The product is sold through a queue (waiting room) or a draw (lottery), which has not admitted the
-    /// buyer.
+    /// The product is sold through a waiting room or a lottery, and the buyer has not been admitted.
     NotAdmitted,
-    /// `opens_at` is in the future.
+    /// The product's `opens_at` time is in the future.
     SaleNotStarted,
     /// The product was paused by an operator, or frozen because its stock counts are inconsistent.
     SalePaused,
-    /// `closes_at` has passed, or the product is archived.
+    /// The product's `closes_at` time has passed, or the product is archived.
     SaleEnded,
     /// The request would exceed the per-buyer limit.
     LimitReached,
@@ -41,12 +41,12 @@ pub enum ErrorCode {
     Conflict,
     /// The stock adjustment would remove held or sold units.
     StockCommitted,
-    /// A queue, waitlist or draw has reached its size limit.
+    /// A queue, waitlist or lottery draw has reached its size limit.
     QueueFull,
-    /// Changing how the product is sold would discard buyers who wait in a queue, waitlist or draw.
+    /// Changing how the product is sold would discard buyers who wait in a queue, waitlist or lottery draw.
     BuyersWaiting,
     ReservationExpired,
-    /// Events after the cursor are no longer retained.
+    /// Some events after the request's pagination cursor are no longer retained.
     EventsMissed,
     /// The shard is unreachable. The request had no effect.
     Unavailable,
@@ -99,15 +99,15 @@ impl ErrorCode {
         ErrorCode::PaymentRequestFailed,
     ];
 
-    /// Returns whether a request can fail with this code. Payments complete asynchronously, so their codes
-    /// appear only in a reservation's `payment.error`.
+    /// Returns whether a request can fail with this code. Payments complete asynchronously, so payment error
+    /// codes appear only in a reservation's `payment.error` field.
     pub fn is_request_error(self) -> bool {
         self.status() != StatusCode::PAYMENT_REQUIRED
     }
 
     /// Returns the code as it appears in the API.
     pub fn as_str(self) -> &'static str {
-        // Derived from the page's path so that the two cannot diverge.
+        // Derived from the path of the documentation page, so that the code and the path cannot diverge.
         &self.page_path()["/problems/".len()..]
     }
 

@@ -1,10 +1,10 @@
-//! The text of the pages under `/problems/`.
+//! The title, cause and remedy of each API error code, as shown on the help pages under `/problems/`.
 
 use super::code::ErrorCode;
 
 #[derive(Clone, Copy, Debug)]
 pub struct ErrorExplanation {
-    /// Short summary, also used as the problem's `title`.
+    /// A short summary, also used as the `title` field of the error response.
     pub title: &'static str,
     /// Conditions that cause the error.
     pub cause: &'static str,

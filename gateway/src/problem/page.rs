@@ -16,7 +16,7 @@ pub(crate) fn render_code_page(assets: &Assets, code: ErrorCode) -> HtmlPage {
     render_static_page(assets, &format!("{name} · flashsale"), &content)
 }
 
-/// Formats a code's HTTP statuses, the default first.
+/// Formats the HTTP statuses that an error code can have, starting with its default status.
 fn format_statuses(code: ErrorCode) -> String {
     let others: Vec<String> =
         code.other_statuses().iter().map(|status| status.as_u16().to_string()).collect();
@@ -27,7 +27,7 @@ fn format_statuses(code: ErrorCode) -> String {
     }
 }
 
-/// Renders the list of all codes, in order of precedence.
+/// Renders the list of all error codes. If several apply to a request, the one listed first is returned.
 pub(crate) fn render_index(assets: &Assets) -> HtmlPage {
     let rows: String = ErrorCode::ALL
         .into_iter()

@@ -1,5 +1,5 @@
-//! Converts backend failures to error responses. A refusal is the state machine's definite rejection of a
-//! request; the other failures are overload, unavailability and an unknown outcome.
+//! Converts backend failures to HTTP error responses. The backend fails if a shard's state machine rejects
+//! the request ([`Refusal`]), if it is overloaded or unavailable, or if the outcome is unknown.
 
 use std::borrow::Cow;
 
@@ -74,18 +74,18 @@ impl From<Refusal> for Problem {
             }
             Refusal::NotAdmitted(mode) => waiting_lists::not_admitted_problem(mode),
             Refusal::ListFull { limit } => waiting_lists::list_full_problem(limit),
-            // The backend resends such a request to the buyer's lane (the shard with that buyer's share of
-            // the stock), so clients should never see this refusal.
+            // The request reached the wrong one of the shards that share the product's stock. The backend
+            // resends it to the right shard, so clients should never see this refusal.
             Refusal::WrongLane { .. } => SubmitError::Unavailable.into(),
         }
     }
 }
 
 impl Problem {
-    /// Creates the problem for a shard response of an unexpected variant.
+    /// Creates the error for a shard response whose variant does not match the request.
     pub(crate) fn unexpected_response(response: &ShardResponse) -> Problem {
         if *response == ShardResponse::Empty {
-            // The idempotency record still exists, but the object it refers to is no longer retained.
+            // The request was a retry with a known idempotency key, but its result has since been deleted.
             return Problem::not_found();
         }
         tracing::error!(answer = ?response, "engine returned an unexpected result variant");
@@ -93,8 +93,8 @@ impl Problem {
     }
 }
 
-/// Returns the problem for a failed revision check. `revision` is the current one, or 0 if the product does
-/// not exist.
+/// Returns the error for a request that expected another revision of a product. `revision` is the product's
+/// current revision, or 0 if the product does not exist.
 pub(crate) fn revision_mismatch_problem(revision: u64) -> Problem {
     let detail = match revision {
         0 => "the product does not exist".to_owned(),
@@ -224,12 +224,11 @@ fn conflict_problem(state: ConflictState) -> Problem {
             );
         }
         ConflictState::WaitingList(conflict) => return waiting_lists::conflict_problem(conflict),
-        // Only the node's own commands cause this, so clients should never see it.
+        // Only a node's internal order-archiving commands cause this, so clients should never see it.
         ConflictState::ArchiveChanged => {
             return Problem::new(ErrorCode::Conflict, "the archive changed during the request; retry it");
         }
-        // Only internal transfers between lanes (per-shard shares of a product's stock) cause this, so
-        // clients should never see it.
+        // Only internal stock transfers between shards cause this, so clients should never see it.
         ConflictState::TransferMismatch { last_number: last_transfer_number } => {
             let detail =
                 format!("the latest transfer between these two lanes is number {last_transfer_number}");

@@ -45,7 +45,7 @@ struct SoldOutKey {
 }
 
 thread_local! {
-    /// The most recently serialized `sold_out` body. After a sellout, most requests get this same response.
+    /// The most recently serialized `sold_out` body. Once a product sells out, most requests get this body.
     static LAST_SOLD_OUT: RefCell<Option<(SoldOutKey, Bytes)>> = const { RefCell::new(None) };
 }
 
@@ -68,22 +68,23 @@ pub(crate) enum ProblemExtension {
     /// The object's status. Serialized as `current_status`, because RFC 9457 uses `status` for the HTTP
     /// status.
     CurrentStatus(&'static str),
-    /// The units that a stock adjustment cannot remove.
+    /// The reserved and sold units. The stock cannot be reduced below their sum.
     StockCommitted {
         held: u64,
         sold: u64,
     },
     /// The product's current revision.
     CurrentRevision(u64),
-    /// The actual number of sold units.
+    /// The actual number of sold units, when the request expected another number.
     SoldUnits(u64),
-    /// The actual total of a payment.
+    /// The actual total of a payment, when the request expected another total.
     PaymentTotal(u64),
-    /// How the product's group is sold: `open`, `queue` or `draw` (lottery).
+    /// How a product group is sold: `open` (first come, first served), `queue` or `draw` (lottery).
     SaleMode(&'static str),
-    /// The size limit of a queue, waitlist or draw.
+    /// The size limit of a queue, waitlist or lottery.
     EntryLimit(u32),
-    /// The number of waiting buyers that a change would remove from a queue, waitlist or draw.
+    /// The number of waiting buyers that the refused request would have removed from a queue, waitlist or
+    /// lottery.
     WaitingBuyers(u64),
     /// The rate limit policy that was exceeded.
     RateLimit(Arc<RateLimitPolicy>),
@@ -188,7 +189,7 @@ impl Problem {
         }
     }
 
-    /// Serializes the problem as the result of one attempt (a reservation or purchase request) in a batch.
+    /// Serializes the problem as the result of one reservation or purchase request in a batch.
     pub(crate) fn serialize_as_batch_result<S: Serializer>(
         &self,
         style: ProblemStyle,
@@ -201,7 +202,7 @@ impl Problem {
             map.serialize_entry("type", self.code.page_path())?;
             map.serialize_entry("title", self.code.title())?;
         }
-        // For an attempt, the detail of these codes only repeats the code and the extension members.
+        // With these codes, `detail` says nothing that `code` and the extension members do not already say.
         let is_detail_redundant = matches!(
             self.code,
             ErrorCode::SoldOut

@@ -1,5 +1,5 @@
-//! The operator routes that manage a product group's queue and set its access mode, which is how buyers get
-//! units: `open`, `queue` or `draw` (lottery).
+//! The operator routes that set a product group's access mode and manage its queue (waiting room). The access
+//! mode decides how buyers get units: `open`, `queue` or `draw` (lottery).
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -67,7 +67,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
         .register(table, RouteCategory::Operator, remove_buyer);
 }
 
-/// Returns a group's mode, read linearizably.
+/// Returns a product group's access mode. The read is linearizable.
 async fn get_access_mode<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,

@@ -1,4 +1,4 @@
-//! The console's page, and the assets of all pages.
+//! Serves the operators' web console, and the scripts, stylesheets and images of all web pages.
 
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, RawQuery, State};
@@ -34,7 +34,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
         .register(table, RouteCategory::Probe, get_asset);
 }
 
-/// Returns whether the sale page loads `path`.
+/// Returns whether `path` is an asset of the page on which buyers shop.
 pub(super) fn is_sale_page_asset(path: &str) -> bool {
     matches!(path, "/assets/shop.js" | "/assets/shop.css" | "/assets/icon.svg")
 }
@@ -56,8 +56,8 @@ async fn get_asset<P: BackendServices>(
 ) -> Result<Response, Problem> {
     let asset = name.ok().and_then(|Path(name)| context.assets.get(&name));
     let asset = asset.ok_or_else(|| Problem::not_found().with_detail("no asset has this name"))?;
-    // During a rolling upgrade, a page can request a version that this node does not have. Caches must not
-    // keep this node's file under that URL.
+    // During a rolling upgrade, a page can request an asset version that this node does not have. The node
+    // then serves its own version, and caches must not keep that file under the requested URL.
     let is_current = form_urlencoded::parse(query.unwrap_or_default().as_bytes())
         .any(|(name, value)| name == "v" && value == asset.version);
     let cache_control = if is_current { "public, max-age=31536000, immutable" } else { "no-cache" };

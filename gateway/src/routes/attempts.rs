@@ -39,7 +39,7 @@ pub(super) const ATTEMPT_ERRORS: &[ErrorCode] = &[
     ErrorCode::Conflict,
 ];
 
-/// Starts the OpenAPI description of a route that accepts attempts.
+/// Starts the OpenAPI description of a route that reserves or purchases units.
 pub(super) fn attempt_operation(path: &'static str, id: &'static str, summary: &'static str) -> ApiOperation {
     post(path, id, summary)
         .requires_auth(AuthRequirement::Buyer)
@@ -63,13 +63,15 @@ pub(super) struct AdmittedAttempt<'c> {
 }
 
 impl<'c> AdmittedAttempt<'c> {
-    /// Runs the admission checks for an attempt on `shard`. `buyer` is `None` if authentication failed.
+    /// Runs the rate-limit and load checks for an attempt on `shard`. `buyer` is `None` if authentication
+    /// failed.
     ///
-    /// An unauthenticated request does not count against the buyer's rate limit. Otherwise any client could
-    /// exhaust that limit. The authentication error is returned later, after the body is validated.
+    /// An unauthenticated request does not count against the rate limit of the buyer that it names. Otherwise
+    /// any client could exhaust that limit. The caller returns the authentication error after validating the
+    /// body.
     ///
-    /// The shard's concurrency permit is also taken only after the body is read, so that slow senders cannot
-    /// block other buyers.
+    /// Each shard limits its concurrent requests with permits. [`prepare_attempt`] takes the permit later,
+    /// after the body is read, so that slow senders cannot block other buyers.
     pub(super) fn admit<P: BackendServices>(
         context: &'c HandlerContext<P>,
         shard: ShardId,
@@ -82,8 +84,8 @@ impl<'c> AdmittedAttempt<'c> {
         Ok(admission)
     }
 
-    /// Like [`AdmittedAttempt::admit`], but skips the shard's load check. Used for payment requests, which must
-    /// succeed even while new attempts are shed.
+    /// Like [`AdmittedAttempt::admit`], but skips the shard's load check. Payment requests use this, because
+    /// they must succeed even while overload causes new reservations to be rejected.
     pub(super) fn admit_without_shedding<P: BackendServices>(
         context: &'c HandlerContext<P>,
         shard: ShardId,
@@ -209,7 +211,8 @@ pub(super) fn record_and_respond<P>(
     Ok(responses::with_replayed_header(response, output.replayed))
 }
 
-/// Adds the reservation id to the request's span, to link it to the payment's separate trace.
+/// Adds the reservation id to the request's span. The payment is traced separately, and this id links the
+/// two.
 pub(super) fn add_reservation_id_to_span(reservation: &ReservationId) {
     if let Some(span) = Span::current() {
         span.set_attribute("reservation_id", reservation.to_string());

@@ -1,6 +1,6 @@
-//! Many attempts (reservation requests) in one HTTP request. Each attempt takes the same steps as on the
-//! non-batch endpoint. The attempts share only the HTTP exchange, the authentication and the call to each
-//! shard.
+//! `POST /v1/reservations/batch` runs many reservation attempts in one HTTP request. Each attempt takes the
+//! same steps as a request to the non-batch endpoint. The attempts share only the HTTP exchange, the
+//! authentication and the call to each shard.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -40,8 +40,8 @@ use crate::{responses, schemas};
 pub(super) const PATH: &str = "/v1/reservations/batch";
 
 const BODY_BYTES_MAX: usize = 8 << 20;
-/// Number of anti-bot challenges after which a batch yields its thread. Verifying a proof of work takes
-/// hundreds of hashes, so a thousand in a row would delay other requests.
+/// A batch yields to the tokio scheduler after this many anti-bot challenges. Verifying one proof of work
+/// takes hundreds of hashes, so verifying a thousand in a row would delay other requests.
 const CHALLENGES_PER_YIELD: usize = 32;
 
 pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
@@ -78,8 +78,8 @@ async fn reserve_batch<P: BackendServices>(
     };
     body::check_json_content_type(&call.headers)?;
 
-    // Keep half of the request timeout for running the attempts. A batch that started later could end with
-    // unknown outcomes.
+    // The batch must start within the first half of the request timeout. If it started later, its attempts
+    // could time out with unknown outcomes.
     let (deadline, start_by) = (call.deadline, call.deadline - context.request_timeout / 2);
     call.deadline = start_by;
     let declared_bytes = call.body_length().map_or(BODY_BYTES_MAX, |bytes| bytes.min(BODY_BYTES_MAX));
@@ -94,7 +94,7 @@ async fn reserve_batch<P: BackendServices>(
 
     let batch = BatchRunner { context: &context, role, client: call.client_ip, deadline };
     let mut results: Vec<_> = attempts.iter().map(|_| None).collect();
-    // With tokio's cooperative budget, the task could take only 128 replies per poll.
+    // Without `unconstrained`, tokio's cooperative budget would allow only 128 shard replies per poll.
     with_deadline(deadline, unconstrained(batch.run(&attempts, &mut results))).await;
     let results = results.into_iter().map(|result| AttemptResultJson {
         result: result.unwrap_or_else(|| batch.finish_attempt(Err(SubmitError::OutcomeUnknown.into()))),
@@ -120,11 +120,11 @@ struct ValidAttempt<'a> {
     suspicion_level: u32,
 }
 
-/// The attempts for one shard that need no challenge.
+/// The attempts that go to one shard and need no anti-bot challenge.
 #[derive(Default)]
 struct ShardAttempts<'c> {
     commands: Vec<(Command, IdempotencyScope)>,
-    /// The position of each command's attempt in the request, and its permit.
+    /// For each command, the position of its attempt in the request and its permit to use the shard.
     permits: Vec<(usize, ShardPermit<'c>)>,
 }
 
@@ -132,13 +132,13 @@ struct ShardAttempts<'c> {
 type IndexedOutputs = Vec<(usize, Result<CommandOutput, Problem>)>;
 
 impl<P: BackendServices> BatchRunner<'_, P> {
-    /// Starts the attempts of each shard in order. Stores the results as they arrive, so that they are known if
-    /// this future is dropped at the deadline.
+    /// Submits the attempts to their shards in request order. Writes each result to `results` on arrival, so
+    /// the caller keeps the finished results if it drops this future at the deadline.
     async fn run(&self, attempts: &[&RawValue], results: &mut [Option<Result<GrantedReservation, Problem>>]) {
         let (mut by_shard, mut challenged) = (BTreeMap::<ShardId, ShardAttempts<'_>>::new(), Vec::new());
         for (index, attempt) in attempts.iter().enumerate() {
-            // The HTTP request has already taken the rate limit tokens for the first attempt. The limiter
-            // counts its own refusals, so they do not go through `finish_attempt`.
+            // The HTTP request already took the rate limit tokens for the first attempt. The limiter has its
+            // own metric for refusals, so a refusal here skips `finish_attempt`.
             if index > 0
                 && let Err(problem) = self.context.limiter.take_rate_tokens(self.client, self.role)
             {
@@ -184,8 +184,8 @@ impl<P: BackendServices> BatchRunner<'_, P> {
         }
     }
 
-    /// Applies the rate limits and load checks to an attempt, and validates it. Its errors have the same
-    /// precedence as on the non-batch endpoint.
+    /// Applies the rate limits and load checks to an attempt, and validates it. If several checks fail,
+    /// returns the same error as the non-batch endpoint.
     fn admit<'a>(&self, attempt: &'a RawValue) -> Result<ValidAttempt<'a>, Problem> {
         let BatchAttempt { product, buyer, key, fields, challenge_solution } =
             BatchAttempt::parse(attempt, self.context.body_bytes_max)?;
@@ -203,7 +203,7 @@ impl<P: BackendServices> BatchRunner<'_, P> {
 
     async fn challenge_and_submit(&self, valid: ValidAttempt<'_>) -> Result<CommandOutput, Problem> {
         let ValidAttempt { attempt, key, solution, suspicion_level } = valid;
-        // Use the non-batch endpoint's scope, so that a solution is valid on both endpoints.
+        // Bind the challenge to the non-batch route, so that its solution is valid on both endpoints.
         let scope = ChallengeScope {
             route: CREATE_PATH,
             buyer: &attempt.buyer,
@@ -223,7 +223,7 @@ impl<P: BackendServices> BatchRunner<'_, P> {
         attempts.permits.into_iter().map(|(index, _permit)| index).zip(outputs).collect()
     }
 
-    /// Counts an attempt's outcome and returns its result.
+    /// Records an attempt's outcome in the metrics, and returns the granted reservation or the error.
     fn finish_attempt(&self, output: Result<CommandOutput, Problem>) -> Result<GrantedReservation, Problem> {
         record_outcome(self.context, &output);
         let CommandOutput { response, replayed } = output?;

@@ -32,7 +32,7 @@ use crate::schemas;
 /// Timeout for an audit. It is longer than for other requests, because an audit recounts every reservation
 /// and order on every replica.
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(60);
-/// Timeout for creating the snapshot. The file is written completely before its first byte is sent.
+/// Timeout for creating a shard's snapshot. The file is written completely before its first byte is sent.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
 /// Timeout for reading about a megabyte of events or archived orders from a busy disk.
 const EXPORT_READ_TIMEOUT: Duration = Duration::from_secs(30);
@@ -175,7 +175,7 @@ async fn change_cluster<P: BackendServices>(
     context.authenticator.authorize_role(&call.headers, Role::Admin)?;
     let unavailable = |reason: String| Problem::new(ErrorCode::Unavailable, reason).with_retry_after(1);
     let admin = context.backend.cluster_admin();
-    // A node that has not joined yet has an incomplete view of the cluster.
+    // Refuse if this node has not joined yet, because its view of the cluster is then incomplete.
     admin.check_ready().map_err(unavailable)?;
     let result = with_deadline(call.deadline, admin.change_cluster(change, is_dry_run)).await;
     let status = result.ok_or(SubmitError::OutcomeUnknown)?.map_err(|error| match error {
@@ -237,7 +237,7 @@ async fn create_consistent_cut<P: BackendServices>(
     Ok(json_response(StatusCode::OK, &cut.ok_or(SubmitError::Unavailable)?.map_err(export_problem)?))
 }
 
-/// Streams a capture: one shard's snapshot from a cut.
+/// Streams one of the shard snapshots that [`create_consistent_cut`] took.
 async fn download_cut_snapshot<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(shard): PathId<ShardNumber>,

@@ -1,4 +1,4 @@
-//! The pages that describe a listener's own routes: `/openapi.json`, `/docs` and the home page.
+//! The pages that describe the routes of an HTTP listener: `/openapi.json`, `/docs` and the home page.
 
 use axum::extract::State;
 use axum::http::header;
@@ -10,8 +10,8 @@ use crate::assets::Assets;
 use crate::html::{self, ContentSecurityPolicy, HtmlPage, escape};
 use crate::openapi::{self, ApiOperation, get};
 
-/// The rendered pages. They are the router's state, because they can be rendered only after all routes are
-/// added. `Bytes` lets concurrent responses share one buffer.
+/// The rendered pages. They can be rendered only after all routes are added, so the handlers receive them as
+/// axum state. `Bytes` lets concurrent responses share one buffer.
 #[derive(Clone)]
 pub(super) struct DocsPages {
     openapi_json: Bytes,
@@ -27,7 +27,8 @@ pub(super) struct HomePageRoute {
     pub(super) summary: &'static str,
 }
 
-/// The path, name and description of each page that the home page links to, if the listener serves it.
+/// The path, name and description of each page that the home page can link to. A link appears only if the
+/// listener serves that path.
 const HOME_PAGE_LINKS: [(&str, &str, &str); 3] = [
     ("/console", "Console", "Watch a sale, and manage products, orders and the cluster."),
     ("/docs", "API reference", "Authentication, parameters and examples for every endpoint."),
@@ -35,9 +36,9 @@ const HOME_PAGE_LINKS: [(&str, &str, &str); 3] = [
 ];
 
 impl DocsPages {
-    /// Renders the pages. The routes of a section must be adjacent.
+    /// Renders the pages. In `routes`, entries with the same `section` must be adjacent.
     pub(super) fn render(assets: &Assets, document: &OpenApi, routes: &[HomePageRoute]) -> DocsPages {
-        // The OpenAPI viewer's markup has `style` attributes.
+        // The OpenAPI viewer's markup has inline `style` attributes, so its policy must allow them.
         let viewer_csp = ContentSecurityPolicy::default().allow("style-src-attr", &["'unsafe-inline'"]);
         DocsPages {
             openapi_json: openapi::to_json(document).into(),
@@ -47,7 +48,7 @@ impl DocsPages {
     }
 }
 
-/// Returns the routes of the pages. Unlike all other routes, they have no latency metrics.
+/// Returns the routes that serve [`DocsPages`]. Unlike all other routes, they have no latency metrics.
 pub(super) fn routes() -> [(ApiOperation, MethodRouter<DocsPages>); 3] {
     const JSON: &str = "application/json";
     const HTML: &str = "text/html";

@@ -1,8 +1,8 @@
-//! The routes of a product group's draw (lottery).
+//! Routes for the lottery draw that allocates a product group's stock.
 //!
-//! When entries close, the draw publishes its commitment: a hash of the entries and the stock. A later random
-//! signature from the beacon, a public randomness service, decides the winners. The proof is the public
-//! document with which anyone can recompute the result.
+//! When entries close, the draw publishes a hash of the entries and the stock, called its commitment. A
+//! public randomness beacon later publishes a signature that decides the winners. Anyone can then download a
+//! proof document and recompute the result.
 
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
@@ -85,9 +85,11 @@ async fn get_draw_proof<P: BackendServices>(
 ) -> Result<Response, Problem> {
     let mut access = context.public_group_status(&group, call.deadline).await.map_err(explain_not_found)?;
     if access.draw.as_ref().is_none_or(|(draw, _)| draw.progress.phase < DrawPhase::Done) {
-        // A client that saw `done` on another node expects a proof with the result.
+        // The cached state may be behind, so ask the leader. A client that saw `done` on another node expects
+        // a proof with the result.
         match context.group_status_from_leader(&group, call.deadline).await {
-            // The rate limit on queries to the leader was exceeded, so use the cached state.
+            // `NotFound` here means that queries to the leader are being rate limited, so use the cached
+            // state.
             Err(problem) if problem.code() == ErrorCode::NotFound => {}
             confirmed => access = confirmed?,
         }

@@ -1,4 +1,4 @@
-//! A buyer's entry in a product group's draw (lottery).
+//! Routes with which a buyer enters a product group's lottery draw, reads the entry or withdraws it.
 
 use axum::extract::State;
 use axum::response::Response;

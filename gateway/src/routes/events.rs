@@ -1,4 +1,4 @@
-//! The paginated event feed.
+//! `GET /v1/events`: a paginated feed that merges the events of all shards.
 
 use std::iter::successors;
 use std::time::{Duration, Instant};
@@ -23,10 +23,10 @@ use crate::responses::json_response;
 use crate::schemas;
 use crate::view::{EventJson, EventType, UnknownEventType};
 
-/// Maximum events per read, which bounds its memory. While a filter skips events, each read is twice as large
-/// as the previous read, up to this size.
+/// Maximum number of events per read from a shard, which bounds memory use. If the `types` filter leaves the
+/// page unfilled, each further read doubles in size, up to this limit.
 const EVENTS_PER_READ_MAX: usize = 1_000;
-/// Maximum reads per shard and request, so that a filter that matches nothing has a bounded cost.
+/// Maximum number of reads from each shard in one request. Bounds the cost of a filter that matches nothing.
 const READS_PER_SHARD_MAX: usize = 100;
 /// Time after which a request returns the matches that it has found, so that a slow disk causes no timeout.
 const SCAN_TIME_MAX: Duration = Duration::from_millis(500);
@@ -71,7 +71,7 @@ async fn list_events<P: BackendServices>(
     Ok(merge_into_response(scans, history, limit))
 }
 
-/// Parses the `types` parameter.
+/// Parses the comma-separated `types` query parameter. Returns the default types if it is absent.
 fn parse_types(text: Option<&str>) -> Result<Vec<EventType>, Problem> {
     let Some(text) = text else { return Ok(EventType::DEFAULT.to_vec()) };
     let requested: Result<Vec<EventType>, _> = text.split(',').map(|name| name.trim().parse()).collect();
@@ -137,7 +137,8 @@ async fn scan_shards<P: BackendServices>(
     deadline: Instant,
 ) -> Result<(), Problem> {
     let stop_at = tokio::time::Instant::now() + SCAN_TIME_MAX.min(context.request_timeout / 2);
-    // The first read is enough unless it includes events of other types.
+    // Read one event more than the page holds, to learn whether more follow. Further, larger reads are needed
+    // only if the `types` filter drops events.
     let counts = successors(Some(limit + 1), |count| Some((count * 2).min(EVENTS_PER_READ_MAX)));
     let mut first_beyond_page = None;
     for count in counts.take(READS_PER_SHARD_MAX) {
@@ -158,7 +159,8 @@ async fn scan_shards<P: BackendServices>(
             keys.extend(scan.matches.iter().map(|event| feed_sort_key(scan.shard, event)));
         }
         first_beyond_page = (keys.len() > limit).then(|| *keys.select_nth_unstable(limit).1);
-        // Reads from memory do not yield, and other requests share this thread.
+        // A read that is served from memory never yields, so yield here to let other requests use this
+        // thread.
         tokio::task::yield_now().await;
     }
     Ok(())

@@ -1,4 +1,5 @@
-//! Payments that the shop collects itself and reports here: `checkout`, then `confirm` or `release`.
+//! Routes for external payments, which the merchant's application collects itself. It calls `checkout` when a
+//! payment starts, then `confirm` if the payment succeeds or `release` if it fails.
 
 use axum::extract::State;
 use axum::http::StatusCode;

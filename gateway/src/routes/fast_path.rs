@@ -1,5 +1,6 @@
-//! Serves reservation requests, queue joins and queue polls without the axum router. Matching one of about seventy
-//! routes and storing its path parameters would cost about 5% of such a request's time.
+//! Serves the busiest routes without the axum router: reserving, joining a waiting queue and polling that
+//! queue. Matching one of about seventy routes and storing its path parameters would cost about 5% of such a
+//! request's time.
 
 use std::net::IpAddr;
 use std::pin::Pin;
@@ -29,8 +30,8 @@ pub(crate) enum FastRoute {
     PollQueue(GroupId),
 }
 
-/// A handler for every [`FastRoute`]. Its arguments are the route, the address that the request is rate
-/// limited by, and the request.
+/// A handler for every [`FastRoute`]. Its arguments are the route, the client's IP address for rate limiting,
+/// and the request.
 pub(crate) type FastPathHandler =
     Arc<dyn Fn(FastRoute, Option<IpAddr>, Request) -> BoxResponseFuture + Send + Sync>;
 

@@ -1,4 +1,5 @@
-//! Changes to all products of a group at once. A product's group is the part of its id before the first dot.
+//! Routes that pause, resume or schedule all products of a product group at once. A product's group is the
+//! part of its id before the first dot.
 
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
@@ -55,7 +56,6 @@ async fn set_paused<P: BackendServices>(
     submit_group_change(&context, group, call, if paused { "pause" } else { "resume" }, change).await
 }
 
-/// Sets the sale window of every product of a group.
 async fn schedule_group<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
@@ -85,7 +85,7 @@ async fn submit_group_change<P: BackendServices>(
     else {
         return Err(Problem::unexpected_response(&output.response));
     };
-    // Some products have their stock split over several shards (lanes). Wait until every lane has the change.
+    // A product's stock can be split into lanes, one per shard. Wait until every lane has applied the change.
     if *has_lanes {
         context.sync_group_lanes(&call.headers, &group, call.deadline).await?;
     }

@@ -1,4 +1,4 @@
-//! The preview of a product import.
+//! The route that previews a product import: it reports what importing a product file would change.
 
 use std::num::NonZeroU16;
 use std::sync::Arc;
@@ -124,10 +124,12 @@ async fn preview_import<P: BackendServices>(
         }
         _ => problem,
     })?;
-    // A stale cache could miss a SKU, and the import would then create a duplicate.
+    // Bring the product cache up to date. A stale cache could miss a SKU, and the import would then create a
+    // duplicate product.
     context.catch_up(&call.headers, None, Instant::now() + context.request_timeout).await?;
     let planning = tokio::task::spawn_blocking(move || {
-        // Planning continues if the client disconnects, so the thread holds the permit.
+        // Planning continues even if the client disconnects, so this thread must hold the permit that limits
+        // the node to one preview at a time.
         let _permit = permit;
         plan_import(&context, &file, options)
             .map(|preview| responses::json_response(StatusCode::OK, &preview))

@@ -131,7 +131,8 @@ impl ListItem for OrderView {
     }
 }
 
-/// Lists the calling buyer's objects, or those of all buyers for an API token without `Buyer-Id`.
+/// Lists the calling buyer's reservations or orders. If the caller has an API token and sends no `Buyer-Id`
+/// header, lists those of all buyers.
 pub(super) async fn list_for_buyer<T: ListItem, P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     call: ApiRequest,

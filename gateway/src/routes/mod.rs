@@ -1,5 +1,5 @@
-//! The API's routes. Each module's `declare_routes` function states a route's method, path, description and handler
-//! together, so the router and the OpenAPI document cannot disagree.
+//! The API's routes. Each module's `declare_routes` function states a route's method, path, description and
+//! handler together, so the router and the OpenAPI document cannot disagree.
 
 mod access_mode;
 mod assets;
@@ -49,10 +49,11 @@ pub(crate) use webhooks::{CONCURRENT_WEBHOOKS_MAX, PROVIDER_WEBHOOK_PATH};
 use crate::backend::BackendServices;
 use crate::context::HandlerContext;
 
-/// The routes that accept attempts: requests to reserve or purchase.
+/// The paths that accept requests to reserve or purchase units.
 pub(crate) const ATTEMPT_PATHS: [&str; 3] = [reservations::CREATE_PATH, purchases::CREATE_PATH, batch::PATH];
 
-/// Builds the router for a set of routes. The sections are in the order of `docs/api.md`.
+/// Builds the router for a set of routes. The sections of the OpenAPI document are declared in the same order
+/// as in `docs/api.md`.
 pub(crate) fn router<P: BackendServices>(context: &HandlerContext<P>, route_set: RouteSet) -> Router {
     let mut table = RouteTable::new(context.clone(), route_set);
     table.start_section(

@@ -1,4 +1,4 @@
-//! Orders and their refunds and returns.
+//! HTTP routes for orders, their refunds, and returns of units to stock.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -116,7 +116,7 @@ async fn list_refunds<P: BackendServices>(
     let query = call.parse_query(&["limit", "after"])?;
     let (limit, after) = (query.limit()?, query.after_cursor()?);
     context.authenticator.authorize_role(&call.headers, Role::Viewer)?;
-    // One extra item shows whether there is another page.
+    // Request one extra refund to find out whether there is another page.
     let query = Query::Refunds { order, after, limit: u8::try_from(limit + 1).unwrap_or(u8::MAX) };
     let response = context.query(context.check_shard_exists(order.shard())?, query, call.deadline).await?;
     let ShardResponse::Refunds(mut refunds) = response else {
@@ -164,8 +164,8 @@ async fn create_return<P: BackendServices>(
     ))
 }
 
-/// Requests that the order's payment be read again from the provider. Repeating a read is harmless, so the
-/// request needs no idempotency key.
+/// Asks the shard to read the order's payment again from the payment provider. Repeating that read is
+/// harmless, so this route needs no idempotency key.
 async fn sync_order<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(id): PathId<OrderId>,

@@ -111,7 +111,8 @@ async fn pay_reservation<P: BackendServices>(
     Ok(responses::with_replayed_header(response, output.replayed))
 }
 
-/// Abandons a payment that waits for the buyer, so that another card can be used.
+/// Abandons a payment that is waiting for the buyer's action, such as 3-D Secure, so that the buyer can use
+/// another card.
 async fn abandon_payment<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(reservation): PathId<ReservationId>,
@@ -136,15 +137,16 @@ async fn abandon_payment<P: BackendServices>(
     Ok(responses::with_replayed_header(response, output.replayed))
 }
 
-/// Chooses the provider account for a payment, and checks that the caller may use the card's fields.
+/// Chooses the provider account for a payment. Refuses the `customer` and `account` fields unless the caller
+/// is the shop's backend.
 pub(super) fn payment_params<P: BackendServices>(
     context: &HandlerContext<P>,
     headers: &HeaderMap,
     buyer: &BuyerId,
     PaymentDetails { method, return_url, options, account }: PaymentDetails,
 ) -> Result<PaymentParams, Problem> {
-    // Only the shop knows which provider customer belongs to a buyer. Without this check, a buyer could
-    // charge another buyer's saved card.
+    // Only the shop's backend knows which Stripe customer belongs to a buyer. Without this check, a buyer
+    // could charge another buyer's saved card.
     if (options.customer.is_some() || account.is_some()) && shop_role(context, headers).is_none() {
         let detail = "`customer` and `account` require a service token; send the payment from your backend";
         return Err(Problem::new(ErrorCode::Forbidden, detail));

@@ -1,5 +1,5 @@
-//! Polls: reads of a queue, waitlist or draw (lottery) that clients repeat while they wait. They are answered
-//! from this node's replica, and have their own limits instead of the per-address and global rate limits.
+//! Handles polls: the reads that buyers repeat while they wait in a queue, waitlist or lottery draw. This
+//! node's replica answers them. Polls have their own rate limits instead of the per-IP and global limits.
 
 use std::net::IpAddr;
 use std::time::Instant;
@@ -18,20 +18,19 @@ use crate::limits::PollFailure;
 use crate::problem::{ErrorCode, Problem};
 use crate::responses;
 
-/// Returns whether `request` is a poll.
 pub(crate) fn is_poll<B>(request: &Request<B>) -> bool {
     request.method() == Method::GET && is_polled_path(request.uri().path())
 }
 
-/// Returns whether `request` reads a draw's proof or a sale page's products. These are public, but too large to be
-/// exempt from rate limits.
+/// Returns whether `request` reads the fairness proof of a lottery draw or the products of a sale page.
+/// Anyone may read these, but the responses are large, so the ordinary rate limits apply.
 pub(crate) fn is_public_download<B>(request: &Request<B>) -> bool {
     let path = request.uri().path();
     request.method() == Method::GET && (path.ends_with("/draw/proof") || path.starts_with("/v1/shop/"))
 }
 
-/// Returns whether waiting buyers poll `path`. Malformed ids do not match, so they stay under the ordinary
-/// limits.
+/// Returns whether waiting buyers poll `path`. A path with a malformed id does not match, so the ordinary
+/// rate limits apply to it.
 pub(crate) fn is_polled_path(path: &str) -> bool {
     let shop_stock = || path.strip_prefix("/v1/shop/")?.strip_suffix("/stock");
     if let Some(group) = path.strip_prefix("/shop/").or_else(shop_stock) {
@@ -62,8 +61,8 @@ pub(super) async fn read_entry<P: BackendServices>(
     responses::expect_entry(response.map_err(explain_entry_not_found)?)
 }
 
-/// Authenticates the polling buyer. If an address has sent too many invalid credentials, its requests that
-/// need a JWT signature check are refused. Its requests that need no such check are still served.
+/// Authenticates the polling buyer. If the client's IP address has sent too many invalid credentials, a
+/// request that needs a JWT signature check is refused. Other requests from that address are still served.
 fn authorize_poll<P>(context: &HandlerContext<P>, call: &ApiRequest) -> Result<BuyerId, Problem> {
     let polls = &context.limiter.poll_limits;
     let wait_secs = polls.wait_secs(call.client_ip, PollFailure::InvalidCredentials);
@@ -82,8 +81,8 @@ fn authorize_poll<P>(context: &HandlerContext<P>, call: &ApiRequest) -> Result<B
     })
 }
 
-/// Answers `query` from this node's replica. If the replica refuses the query, asks the leader, because the
-/// replica may not have applied the buyer's join or the operator's change yet.
+/// Answers `query` from this node's replica. If the replica refuses the query, asks the leader. The replica
+/// may be behind: for example, it may not know yet that the buyer has joined the waiting list.
 async fn query_replica_or_leader<P: BackendServices>(
     context: &HandlerContext<P>,
     shard: ShardId,
@@ -112,8 +111,9 @@ async fn query_leader<P: BackendServices>(
 ) -> Result<ShardResponse, Problem> {
     let polls = &context.limiter.poll_limits;
     if let Some(secs) = polls.wait_secs(client, PollFailure::NotFound) {
-        // If the group's mode has changed, return that conflict instead of the rate limit error, so that
-        // every buyer behind the address learns of the change.
+        // A conflict means that the product group has switched to another way of selling (open sale, queue or
+        // lottery draw). Return it instead of the rate limit error, so that every buyer at this IP address
+        // learns of the switch.
         let conflict = local_refusal.filter(|refusal| matches!(refusal, Refusal::Conflict(_)));
         return Err(conflict.map_or_else(|| polls.refusal_problem(secs), Problem::from));
     }

@@ -1,4 +1,4 @@
-//! Health probes and the documentation of error codes.
+//! The routes for health probes and for the HTML pages that document the API's error codes.
 
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};

@@ -1,5 +1,5 @@
-//! Changes to a product's fields and status. A product's stock can be split over several shards (lanes).
-//! Edits read lane 0, which always has the current sale terms.
+//! Routes that change a product's fields and status. A product's stock can be split into lanes, one per
+//! shard. These routes read the product from lane 0, which always has its current settings.
 
 use std::time::Instant;
 
@@ -93,8 +93,8 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     );
 }
 
-/// Creates a product or replaces its sale terms (name, price, limits and so on). An omitted SKU, description,
-/// image, metadata, `paused`, `waitlist` or `offer_seconds` is kept.
+/// Creates a product or replaces its sale terms (name, price, limits and so on). If the request omits the
+/// SKU, description, image, metadata, `paused`, `waitlist` or `offer_seconds`, the stored value is kept.
 async fn put_product<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(id): PathId<ProductId>,
@@ -195,8 +195,8 @@ fn raise_body_limit_for_admin(authenticator: &Authenticator, call: &mut ApiReque
 /// Reads the product, computes its new value with `edit`, and writes the new value if the revision is still
 /// the same. Retries after a concurrent edit, until the deadline.
 ///
-/// `edit` runs here rather than in the state machine because its result must be checked against the payment
-/// provider's price limits.
+/// `edit` runs here because its result must be checked against the payment provider's price limits, and the
+/// shard's state machine does not know those limits.
 async fn compare_and_swap<P: BackendServices>(
     context: &HandlerContext<P>,
     id: &ProductId,
@@ -218,8 +218,8 @@ async fn compare_and_swap<P: BackendServices>(
     Err(SubmitError::Unavailable.into())
 }
 
-/// Builds the write command. Uses `SaveProduct` only to change the details (SKU, description and so on) or
-/// set `paused`, because nodes that are not upgraded yet support only `PutProduct`.
+/// Builds the command that writes the product. Nodes that are not upgraded yet support only `PutProduct`, so
+/// `SaveProduct` is used only to change the details (SKU, description and so on) or to set `paused`.
 fn build_command(
     id: &ProductId,
     input: ValidatedProduct,
@@ -262,7 +262,7 @@ pub(super) async fn required_revision<P: BackendServices>(
         _ => {
             let revision = context.read_lane(id, 0, deadline).await?.map_or(0, |product| product.revision);
             precondition.check(revision)?;
-            // Products are never deleted, so `If-Match: *` stays true.
+            // `If-Match: *` needs no revision: products are never deleted, so this product will still exist.
             Ok((*precondition != Precondition::MustExist).then_some(revision))
         }
     }
@@ -280,9 +280,8 @@ fn check_addressable(id: &ProductId) -> Result<(), Problem> {
     }
 }
 
-/// Rewrites the detail of a `PUT` conflict to name the immutable field that differs from the `stored`
-/// product. The original error reports only the product's status, and the status is the cause only if the
-/// product is archived or frozen.
+/// Rewrites the message of a `PUT` conflict to name the immutable field that the request tried to change. The
+/// original message blames the product's status, which is correct only if that is `Archived` or `Frozen`.
 fn explain_conflict(problem: Problem, stored: Option<&ProductView>, stock: u64, lanes: u16) -> Problem {
     let is_editable =
         |stored: &&ProductView| !matches!(stored.status, ProductStatus::Archived | ProductStatus::Frozen);

@@ -1,4 +1,4 @@
-//! Product reads.
+//! Routes that list and retrieve products.
 
 use std::time::Instant;
 
@@ -54,7 +54,7 @@ async fn list_products<P: BackendServices>(
     if consistent {
         context.catch_up(&call.headers, filter.group.as_ref().map(ProductId::from), call.deadline).await?;
     }
-    // One extra item shows whether there is another page.
+    // Fetch one extra product to learn whether there is another page.
     let mut products = context.backend.inventory().cached_products(&filter, after.as_ref(), limit + 1);
     let has_more = products.len() > limit;
     products.truncate(limit);
@@ -83,7 +83,7 @@ async fn get_product<P: BackendServices>(
 }
 
 /// Checks that a product exists. The cache can be a second out of date, so a miss is confirmed with the
-/// leader of lane 0, the first of the shards that share the product's stock.
+/// leader of the product's first shard (stock lane 0).
 pub(super) async fn check_exists<P: BackendServices>(
     context: &HandlerContext<P>,
     id: &ProductId,

@@ -81,7 +81,8 @@ async fn submit_purchase<P: BackendServices>(
 }
 
 /// Decides whether the purchase starts a payment. The card is ignored if the product needs no payment or no
-/// provider is configured. The cached product can be a second out of date, so the engine checks again.
+/// payment provider is configured. The product comes from a cache that can be a second out of date, so the
+/// shard checks the product's payment mode again when it applies the command.
 fn attempt_kind<P: BackendServices>(
     context: &HandlerContext<P>,
     headers: &HeaderMap,

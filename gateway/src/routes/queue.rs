@@ -1,4 +1,4 @@
-//! A buyer's place in a group's queue.
+//! Routes with which a buyer joins a product group's queue (waiting room), checks their place, and leaves.
 
 use axum::extract::State;
 use axum::response::Response;
@@ -41,7 +41,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
         .register(table, RouteCategory::Shop, leave_queue);
 }
 
-/// `fast_path.rs` also calls this directly, bypassing the router.
+/// To save routing time, `fast_path.rs` also calls this handler directly, without the axum router.
 pub(super) async fn join_queue<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
@@ -54,7 +54,7 @@ pub(super) async fn join_queue<P: BackendServices>(
         .await)
 }
 
-/// `fast_path.rs` also calls this directly, bypassing the router.
+/// To save routing time, `fast_path.rs` also calls this handler directly, without the axum router.
 pub(super) async fn get_place<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,

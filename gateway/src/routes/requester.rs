@@ -1,4 +1,5 @@
-//! The sender of a request that either a reservation's buyer or the shop can make.
+//! Identifies the sender of a request about a reservation. The sender is either the buyer or the shop (the
+//! merchant's backend or an operator).
 
 use axum::http::HeaderMap;
 use engine::{BuyerId, IdempotencyScope};
@@ -11,7 +12,7 @@ use crate::stream_ticket::ResponseAudience;
 
 /// An authorized buyer, the shop, or the shop acting for a buyer.
 pub(super) struct BuyerOrShop {
-    /// The buyer that must own the reservation, if any.
+    /// The buyer that must own the reservation. `None` if the shop acts on its own behalf.
     pub(super) buyer: Option<BuyerId>,
     shop_role: Option<Role>,
 }
@@ -45,8 +46,8 @@ impl BuyerOrShop {
     }
 }
 
-/// Returns the caller's role if the caller is the shop: it has a `service` or `admin` token, with or without
-/// `Buyer-Id`.
+/// Returns the caller's role if the caller has a `service` or `admin` token. Such a caller is the shop, even
+/// if it names a buyer in the `Buyer-Id` header.
 pub(super) fn shop_role<P>(context: &HandlerContext<P>, headers: &HeaderMap) -> Option<Role> {
     context.authenticator.authorize_role(headers, Role::Service).ok().map(|operator| operator.role)
 }

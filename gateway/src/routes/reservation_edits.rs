@@ -1,5 +1,5 @@
-//! Changing the quantity, metadata, deadline or charges (amounts added to the price, such as shipping) of a
-//! held reservation.
+//! The route that changes an unpaid reservation's quantity, metadata, deadline or extra charges, such as
+//! shipping.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -51,8 +51,9 @@ async fn update_reservation<P: BackendServices>(
     let key = IdempotencyKey::from_optional_header(&call.headers)?;
     let requester = BuyerOrShop::authorize(&context, &call.headers)?;
     let shard = context.check_shard_exists(reservation.shard())?;
-    // A change of quantity can take units, so it is rate limited like a new reservation, even if the shop
-    // sends it for a buyer. A buyer's other changes are rate limited too, because each is written to the log.
+    // A change of quantity can reserve more stock, so it is rate limited like a new reservation, even if the
+    // shop's backend sends it for a buyer. Other changes are rate limited only if the buyer sends them
+    // directly. They need a limit because each one is written to the Raft log.
     let limited_buyer =
         if changes.quantity.is_some() { requester.buyer.as_ref() } else { requester.direct_buyer() };
     let admission = limited_buyer
@@ -60,13 +61,14 @@ async fn update_reservation<P: BackendServices>(
         .transpose()?;
     let (headers, deadline) = (&call.headers, call.deadline);
     let result = async {
-        // A reservation's product and currency never change, so this read cannot become stale.
+        // Only the reservation's product and currency are used. They never change, so this read stays valid.
         let query = Query::Reservation(reservation, requester.buyer.clone());
         let hold = responses::expect_reservation(context.query(shard, query, deadline).await?)?;
         if let (Some(buyer), Some(quantity), Some(admission)) = (limited_buyer, changes.quantity, &admission)
         {
-            // A solved anti-bot challenge is valid for one idempotency key. The key is optional here, so add
-            // the reservation and quantity to it. Otherwise one solution could be reused for other changes.
+            // A solved anti-bot challenge is valid for one idempotency key, but this route's key is optional.
+            // Derive a key that includes the reservation and quantity, so that a solution covers only this
+            // change.
             let key = &IdempotencyKey::derive_for_request(&format!("{reservation} {quantity}"), key.as_ref());
             let scope = ChallengeScope { route: PATH, buyer, product: &hold.product, key };
             let inventory = context.backend.inventory();

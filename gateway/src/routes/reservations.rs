@@ -78,7 +78,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
         .register(table, RouteCategory::Shop, cancel_reservation);
 }
 
-/// Holds units for a buyer. `fast_path.rs` also calls this directly, bypassing the router.
+/// Reserves units for a buyer. For speed, `fast_path.rs` also calls this handler without the axum router.
 #[expect(clippy::manual_async_fn, reason = "an `async fn` would store the call twice")]
 pub(super) fn create_reservation<P: BackendServices>(
     State(context): State<HandlerContext<P>>,

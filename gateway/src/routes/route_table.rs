@@ -1,4 +1,5 @@
-//! The route table, from which a listener's router, OpenAPI document and home page are built.
+//! Collects route declarations, and builds an HTTP listener's router, OpenAPI document and home page from
+//! them.
 
 use std::collections::BTreeSet;
 use std::pin::Pin;
@@ -25,22 +26,22 @@ use crate::metrics::RouteMetrics;
 use crate::openapi::{self, ApiOperation};
 use crate::problem::{ErrorCode, Problem};
 
-/// The routes that a listener serves.
+/// The routes that a listener serves. A node has either one listener, or a public and an admin listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RouteSet {
     All,
-    /// Every group except `RouteCategory::Operator`.
+    /// Every category except `RouteCategory::Operator`.
     Public,
-    /// Every group except `RouteCategory::Shop`.
+    /// Every category except `RouteCategory::Shop`.
     Admin,
 }
 
 /// Determines the listeners that serve a route.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum RouteCategory {
-    /// Reads that buyers and operators share, on every listener.
+    /// Read-only routes that both buyers and operators use. Every listener serves them.
     SharedRead,
-    /// Health probes and error code pages, on every listener.
+    /// Health probes and the pages that explain error codes. Every listener serves them.
     Probe,
     /// Routes for buyers, the shop's backend and the payment provider.
     Shop,
@@ -72,8 +73,7 @@ pub(super) struct RouteTable<P> {
     routes: Vec<Route>,
 }
 
-/// A declared route. It does not depend on the backend's type, so the code that builds the router from it is
-/// compiled only once.
+/// A declared route. Unlike [`RouteTable`], it is not generic, so `build_router` is compiled only once.
 struct Route {
     operation: ApiOperation,
     tag: Tag,
@@ -101,7 +101,8 @@ impl<P> RouteTable<P> {
         RouteTable { route_set, context, tag: Tag::default(), routes: Vec::new() }
     }
 
-    /// Starts a section of the API reference. The routes declared next get its OpenAPI tag.
+    /// Starts a section of the API reference. Routes declared after this call get `name` as their OpenAPI
+    /// tag.
     pub(super) fn start_section(&mut self, name: &str, description: &str) {
         self.tag = TagBuilder::new().name(name).description(Some(description)).build();
     }

@@ -1,4 +1,5 @@
-//! The hosted sale page, its public data, and the contact details that buyers enter on it.
+//! Routes for the sale page, the web page on which buyers shop for one product group. They serve the page and
+//! its public data, and store the contact details that buyers enter.
 
 use std::time::Instant;
 
@@ -66,8 +67,8 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 impl ResponseObject for SalePageJson<'_> {}
 impl ResponseObject for SalePageStockJson<'_> {}
 
-/// Returns the sale page, even after an error. The page's script explains the error to the buyer, and retries
-/// if that can help.
+/// Returns the sale page's HTML even if the product group cannot be loaded. The page's script then explains
+/// the error to the buyer, and retries if that can help.
 async fn get_sale_page<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     group: Result<PathId<GroupId>, Problem>,
@@ -130,9 +131,11 @@ async fn put_contact<P: BackendServices>(
     Ok(admission.respond_with_quota_headers(hold.map(respond)))
 }
 
-/// Stores contact details in a reservation's metadata. It reads the reservation first, to learn its group and
-/// to detect a retry that changes nothing. Such a retry must succeed even after the shop has set `charges`
-/// (such as shipping), which blocks further edits by the buyer.
+/// Stores contact details in a reservation's metadata.
+///
+/// It reads the reservation first, to learn its product group and to detect a retry that changes nothing.
+/// Once the merchant has added `charges` (such as shipping), the buyer may no longer edit the reservation,
+/// but such a retry must still succeed.
 async fn store_contact<P: BackendServices>(
     context: &HandlerContext<P>,
     reservation: ReservationId,

@@ -1,4 +1,4 @@
-//! Signing in to and out of the console.
+//! Routes for signing in to and out of the operators' web console.
 
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
@@ -126,8 +126,8 @@ fn session_response<P>(context: &HandlerContext<P>, Session { role, expires_at }
 }
 
 fn with_cookies(response: Response, cookies: &[SetCookie], is_tls: bool, headers: &HeaderMap) -> Response {
-    // A browser's `Origin` reveals a TLS proxy even if the proxy adds no header. Neither header needs to be
-    // trusted: a false value only restricts the sender's own cookie.
+    // Behind a proxy that terminates TLS, `X-Forwarded-Proto` or the browser's `Origin` shows that HTTPS is
+    // in use. Forging either header is harmless: it only restricts the sender's own cookie to HTTPS.
     let indicates_https =
         |name| headers.get(name).is_some_and(|value| value.as_bytes().starts_with(b"https"));
     let is_https = is_tls || indicates_https("origin") || indicates_https("x-forwarded-proto");

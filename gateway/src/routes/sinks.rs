@@ -1,5 +1,5 @@
-//! The delivery status of webhooks and sinks (PostgreSQL databases and Kafka clusters that receive events),
-//! and replays of their events.
+//! Routes that show the delivery status of webhooks and sinks, and that replay events to them. A sink is a
+//! PostgreSQL database or Kafka cluster that receives events.
 
 use axum::extract::State;
 use axum::http::StatusCode;

@@ -1,4 +1,4 @@
-//! Live statistics of the cluster and a sale.
+//! The route that returns live statistics: each node's request counters and the sales figures.
 
 use axum::extract::State;
 use axum::http::StatusCode;

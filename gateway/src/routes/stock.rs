@@ -1,4 +1,4 @@
-//! A product's stock and its adjustments.
+//! Routes that read, stream and adjust a product's stock.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -62,7 +62,7 @@ async fn get_stock<P: BackendServices>(
     Ok(json_response(StatusCode::OK, &StockJson::from(stock)))
 }
 
-/// Adds or removes units, or sets their number.
+/// Adds units to the stock, removes units from it, or sets it to a given number.
 async fn adjust_stock<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(product): PathId<ProductId>,
@@ -77,8 +77,8 @@ async fn adjust_stock<P: BackendServices>(
     let if_revision = required_revision(&context, &product, call.deadline, &precondition).await?;
     let id = ids::new_adjustment_id(context.shard_of(&product));
     let command = match (change, expected_sold, if_revision) {
-        // Prefer the older `AdjustStock` command. Nodes that are not upgraded yet support it, and it matches
-        // the idempotency records that they stored.
+        // Use the older `AdjustStock` command where it is enough. Nodes that are not upgraded yet support it.
+        // A retry also needs the same command to match an idempotency record that such a node stored.
         (StockChange::Delta(delta), None, None) => {
             Command::AdjustStock(AdjustStock { id, product: product.clone(), delta, reason })
         }

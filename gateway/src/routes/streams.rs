@@ -1,5 +1,5 @@
-//! Server-sent event streams. Their routes are declared in `stock.rs` and `reservations.rs`. A client
-//! authenticates with headers or with a ticket, a signed token from `ticket.rs`.
+//! Handlers for server-sent event streams. Their routes are declared in `stock.rs` and `reservations.rs`. A
+//! client authenticates with headers or with a ticket (a signed token; see [`crate::stream_ticket`]).
 
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
@@ -31,7 +31,7 @@ pub(super) async fn stream_stock<P: BackendServices>(
     }
     let stock = products::read_stock(&context, &id, call.deadline).await?;
     let inventory = context.backend.inventory();
-    // Read the cache again while subscribing, so that no change is lost before the first broadcast.
+    // Read the cached stock while subscribing, so that a change since `read_stock` is not lost.
     let mut source = context.streams.subscribe_stock(id.clone(), || {
         inventory.cached_product(&id).map_or(stock, |product| product.stock)
     })?;
@@ -48,7 +48,7 @@ pub(super) async fn stream_reservation<P: BackendServices>(
     call: ApiRequest,
 ) -> Result<Response, Problem> {
     if last_event_id(&call.headers) == Some(FINAL_EVENT_ID) {
-        // A 204 tells `EventSource` not to reconnect.
+        // The client already has the final event. A 204 tells the browser's `EventSource` not to reconnect.
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
     let slot = acquire_stream_slot(&context, &call, StreamKind::Reservation)?;

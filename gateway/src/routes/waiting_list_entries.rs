@@ -1,5 +1,5 @@
-//! Joining and leaving a list: a queue, a waitlist or a draw (lottery). The buyer routes of all three share
-//! these steps. The commands have no idempotency key, because a buyer has at most one entry in each list.
+//! The steps that the routes for joining and leaving a waiting list (a queue, waitlist or lottery draw)
+//! share. Joining and leaving need no idempotency key, because a buyer has at most one entry in each list.
 
 use std::time::Instant;
 
@@ -46,7 +46,7 @@ pub(super) fn shard_of_list<P: BackendServices>(
 /// A request to join that has passed the same rate limits and load checks as a reservation request.
 pub(super) struct AdmittedJoin<'c, P> {
     context: &'c HandlerContext<P>,
-    /// An authentication error is returned only after the body is validated.
+    /// Holds any authentication error, which is returned only after the body is validated.
     buyer: Result<BuyerId, Problem>,
     admission: AdmittedAttempt<'c>,
 }
@@ -95,8 +95,7 @@ async fn submit_join<P: BackendServices>(
         JoinRequest::Draw { product, .. } => ("draw", product.clone()),
     };
     if context.challenge_enforcer.is_required(&subject, admission.suspicion_level) {
-        // A buyer who already has a place in the queue, and reloads the page, need not solve another
-        // challenge.
+        // A buyer who is already in the queue and reloads the page need not solve another anti-bot challenge.
         if let JoinRequest::Queue(group) = &request
             && !ChallengeEnforcer::has_solution(headers)
         {
@@ -111,7 +110,7 @@ async fn submit_join<P: BackendServices>(
         }
         let key = IdempotencyKey::derive_for_request("join", None);
         let scope = ChallengeScope { route, buyer: &buyer, product: &subject, key: &key };
-        // Boxed, so that this future does not enlarge the future of joins that need no challenge.
+        // Box this future, so that it does not enlarge `submit_join`'s future when no challenge is needed.
         Box::pin(context.challenge_enforcer.enforce_on_join(
             inventory,
             headers,
@@ -150,7 +149,8 @@ pub(super) async fn remove_entry<P: BackendServices>(
     Ok(responses::no_content())
 }
 
-/// Returns 200 with the JSON of an entry. `None` means that the entry belongs to another kind of list.
+/// Returns 200 with the JSON of `entry`. The caller passes `None` if the entry belongs to the wrong kind of
+/// list, which is an internal error.
 pub(super) fn entry_response(entry: Option<impl Serialize>) -> Result<Response, Problem> {
     entry.map(|entry| json_response(StatusCode::OK, &entry)).ok_or_else(|| {
         tracing::error!("engine returned an entry of another kind of list");

@@ -1,4 +1,4 @@
-//! A product's waitlist.
+//! Routes for a product's waitlist, on which buyers wait in order for units to become available.
 
 use axum::extract::State;
 use axum::response::Response;

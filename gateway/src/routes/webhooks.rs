@@ -23,8 +23,8 @@ pub(crate) const PROVIDER_WEBHOOK_PATH: &str = "/v1/webhooks/stripe";
 const EVENT_BYTES_MAX: usize = 256 * 1024;
 /// Maximum number of concurrent webhook requests, which bounds their bodies to 256 MiB in total.
 pub(crate) const CONCURRENT_WEBHOOKS_MAX: usize = 1_024;
-/// Timeout for reading the body. The sender is unauthenticated until the whole body has arrived, and holds a
-/// permit meanwhile.
+/// Timeout for reading the body. It is short because the request uses up a concurrency permit, and its
+/// signature cannot be checked until the whole body has arrived.
 const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 const SIGNATURE_HEADER: HeaderName = HeaderName::from_static("stripe-signature");
 const SIGNATURE_EXPECTED: &str = "the provider's signature of the body, in the form t=…,v1=…";

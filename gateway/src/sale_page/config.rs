@@ -1,4 +1,5 @@
-//! The settings of the hosted sale page, and the content security policy that follows from them.
+//! Settings of the sale page, the web page that flashsale hosts for buyers. The page's content security
+//! policy is derived from these settings.
 
 use std::collections::BTreeSet;
 
@@ -8,15 +9,14 @@ use utoipa::ToSchema;
 
 use crate::html::ContentSecurityPolicy;
 
-/// Settings of the hosted sale page.
 #[derive(Clone, Debug, Default)]
 pub struct SalePageConfig {
-    /// The groups that have a page, or `None` for all.
+    /// The product groups that have a sale page, or `None` if all do.
     pub groups: Option<BTreeSet<GroupId>>,
     pub profile: ShopProfile,
-    /// `None` without a payment provider.
+    /// `None` if no payment provider is configured.
     pub payment_form: Option<PaymentFormKind>,
-    /// `None` if challenges are proofs of work.
+    /// The CAPTCHA that suspected bots must solve. If `None`, they solve a proof of work instead.
     pub captcha: Option<CaptchaWidget>,
 }
 
@@ -52,7 +52,7 @@ pub enum ContactDetails {
     None,
 }
 
-/// The form in which a buyer enters a card.
+/// The form in which a buyer enters card details.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PaymentFormKind {
     /// Stripe's Payment Element.
@@ -61,12 +61,12 @@ pub enum PaymentFormKind {
     TestCards,
 }
 
-/// The CAPTCHA widget that solves challenges.
+/// The CAPTCHA widget that the sale page shows to suspected bots.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct CaptchaWidget {
     #[schema(inline)]
     pub service: CaptchaService,
-    /// The action that the widget must report.
+    /// The action name that the page passes to the widget. The CAPTCHA service must report it back.
     #[schema(required)]
     pub action: Option<String>,
 }
@@ -79,11 +79,11 @@ pub enum CaptchaService {
     Recaptcha,
 }
 
-/// Directives and the sources that a service requires in them.
+/// Pairs of a content security policy directive and the sources that it must allow.
 type CspSources = &'static [(&'static str, &'static [&'static str])];
 
-/// The sources that Stripe.js, 3-D Secure and Link require. The page does not use the Address Element, which
-/// needs Google Maps.
+/// The sources that Stripe.js, 3-D Secure and Stripe Link require. Google Maps is left out, because only
+/// Stripe's Address Element needs it and the page does not use that element.
 const STRIPE_SOURCES: CspSources = &[
     ("script-src", &["https://js.stripe.com", "https://*.js.stripe.com"]),
     ("frame-src", &["https://js.stripe.com", "https://*.js.stripe.com", "https://hooks.stripe.com"]),

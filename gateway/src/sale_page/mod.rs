@@ -1,6 +1,6 @@
-//! The state behind the hosted sale page: its HTML, and a short-lived cache of each product group's public
-//! data. The page's polls have no rate limit, so the cache must limit each group to a few reads per second,
-//! however many buyers poll it.
+//! Holds the HTML of the sale page that this server hosts for buyers, and briefly caches each product group's
+//! public data. Browsers poll that data without a rate limit, so the cache must limit each group to a few
+//! backend reads per second, however many buyers poll it.
 
 mod config;
 
@@ -25,13 +25,14 @@ use crate::json::to_json_bytes;
 use crate::problem::{ErrorCode, Problem};
 use crate::view::{SalePageJson, SalePageStockJson};
 
-/// The age at which a cached group is stale, so that the next request refreshes it. The page sets its clock
-/// from the cached response, so this is also the maximum error of that clock.
+/// The age at which a group's cached data is stale, so that the next request refreshes it. The page sets its
+/// clock from the server time in the cached response, so this is also the maximum error of that clock.
 const CACHE_TTL: Duration = Duration::from_millis(100);
 const CACHED_GROUPS_MAX: usize = 1_024;
 /// Maximum number of products on a page.
 const PAGE_PRODUCTS_MAX: usize = 500;
-/// Maximum number of products to read when looking for a page's products, which exclude archived products.
+/// Maximum number of products to read for one page. It exceeds `PAGE_PRODUCTS_MAX` because archived products
+/// are read and then left out.
 const PRODUCTS_READ_MAX: usize = 10 * PAGE_PRODUCTS_MAX;
 
 pub(crate) struct SalePageState {
@@ -43,11 +44,11 @@ pub(crate) struct SalePageState {
     data_by_group: RwLock<HashMap<GroupId, Arc<SalePageData>>>,
 }
 
-/// A group's public response bodies.
+/// The cached JSON response bodies for one product group's sale page.
 pub(crate) struct SalePageData {
     pub(crate) catalog_json: Bytes,
     pub(crate) stock_json: Bytes,
-    /// The id and revision of each product in `catalog`.
+    /// The id and revision of each product in `catalog_json`.
     revisions: Vec<(ProductId, u64)>,
     read_at: tokio::time::Instant,
 }
@@ -69,7 +70,8 @@ impl SalePageState {
         self.config.as_ref().ok_or_else(|| Problem::not_found().with_detail(detail))
     }
 
-    /// Returns `not_found` unless the settings give `group` a page.
+    /// Returns `not_found` if the sale page is off, or if the settings list the allowed groups and omit
+    /// `group`.
     pub(crate) fn check_group_has_page(&self, group: &str) -> Result<(), Problem> {
         let groups = self.config()?.groups.as_ref();
         let is_listed =
@@ -84,7 +86,8 @@ impl SalePageState {
     fn store(&self, group: &GroupId, sale: SalePageData) -> Arc<SalePageData> {
         let (sale, mut sales) =
             (Arc::new(sale), self.data_by_group.write().unwrap_or_else(PoisonError::into_inner));
-        // Entries expire so soon that choosing which ones to keep would gain nothing.
+        // Clear the whole cache when it is full. Entries expire so soon that choosing which ones to keep
+        // would gain nothing.
         if sales.len() >= CACHED_GROUPS_MAX {
             sales.clear();
         }
@@ -135,7 +138,7 @@ impl<P: BackendServices> HandlerContext<P> {
         let mode = access
             .map_err(|problem| if is_unknown(&problem) { no_sale_page_problem() } else { problem })?
             .mode;
-        // Another request may have read the group during the wait.
+        // Another request may have refreshed the cache during the `await` above.
         match self.sale_page.cached(group) {
             Some(sale) if sale.is_fresh() => Ok(sale),
             old => Ok(self.sale_page.store(group, self.build_page_data(group, mode, old.as_deref())?)),
@@ -173,7 +176,8 @@ impl<P: BackendServices> HandlerContext<P> {
     fn products_on_page(&self, group: &GroupId) -> Result<Vec<Arc<ProductView>>, Problem> {
         let filter = ProductFilter { sku: None, group: Some(group.clone()) };
         let mut products = self.backend.inventory().cached_products(&filter, None, PRODUCTS_READ_MAX);
-        // The leader knows the group, so this node is behind.
+        // The group exists on its shard's leader, so an empty result means that this node's product cache is
+        // behind.
         if products.is_empty() {
             return Err(SubmitError::Unavailable.into());
         }

@@ -36,7 +36,8 @@ pub struct DrainReport {
 }
 
 /// Serves `app` on `listener` until `shutdown` completes, then stops accepting and lets in-flight requests
-/// finish within the drain deadline. No connection outlives the returned future, even if it is dropped.
+/// finish within the configured `drain_deadline`. Dropping the returned future aborts all connections, so
+/// none outlives it.
 pub fn serve(
     listener: TcpListener,
     app: App,
@@ -45,7 +46,8 @@ pub fn serve(
     serve_boxed(listener, app, Box::pin(shutdown))
 }
 
-/// Boxed and non-generic, so that the request path is compiled once in this crate instead of in every caller.
+/// This function is non-generic and returns a boxed future, so that the request handling code is compiled
+/// once in this crate instead of in every caller.
 fn serve_boxed(
     listener: TcpListener,
     app: App,
@@ -84,7 +86,7 @@ async fn wait_for_shutdown(app: &App, shutdown: BoxFuture<'static, ()>) {
     tokio::time::sleep(app.connection_config().drain_notice).await;
 }
 
-/// Runs the stream publisher and restarts it after a panic.
+/// Runs the task that publishes server-sent events, and restarts it after a panic.
 async fn supervise_publisher(app: App) {
     while let Err(panic) = AssertUnwindSafe(app.stream_publisher().run()).catch_unwind().await {
         app.report_panic(&*panic);
@@ -173,7 +175,8 @@ fn refuse_connection(app: &App, stream: &TcpStream, problem: &Problem) {
     if app.connection_config().tls.is_some() {
         return;
     }
-    // Closing with an unread request would reset the connection, and the client could lose the response.
+    // Read the request first. Closing a socket with unread data resets the connection, and the client could
+    // lose the response.
     let _request = stream.try_read(&mut [0; 4_096]);
     if let Err(error) = stream.try_write(problem.to_http1_response().as_bytes()) {
         tracing::debug!(%error, "failed to write the response to a refused connection");

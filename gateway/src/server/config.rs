@@ -1,4 +1,4 @@
-//! Connection settings.
+//! Settings for the HTTP server's client connections.
 
 use std::time::Duration;
 
@@ -18,8 +18,8 @@ pub struct ConnectionConfig {
     pub connections_max: usize,
     /// Maximum combined size of the request line and headers.
     pub header_bytes_max: usize,
-    /// Timeout for the TLS handshake and for receiving a request's headers. It starts when the connection opens
-    /// and, for later requests, at their first byte.
+    /// Timeout for the TLS handshake and for receiving a request's headers. It starts when the connection
+    /// opens and, for later requests, at their first byte.
     pub header_read_timeout: Duration,
     /// Time that a connection stays open between requests.
     pub idle_timeout: Duration,
@@ -30,8 +30,9 @@ pub struct ConnectionConfig {
     pub drain_notice: Duration,
     /// Time that in-flight requests get to finish after `drain_notice`.
     pub drain_deadline: Duration,
-    /// The buyers' JWT verifier, if it downloads its signing keys. Handlers authenticate synchronously, so
-    /// the connection holds back a request until its token's key has been fetched.
+    /// The verifier of buyers' JWTs. It is set only if the verifier downloads its signing keys. Handlers
+    /// cannot await a download, so the connection delays each request until the key for its token has
+    /// arrived.
     pub key_fetching_verifier: Option<JwtVerifier>,
 }
 

@@ -48,8 +48,8 @@ const FIRST_REQUEST_GRACE: Duration = Duration::from_millis(500);
 
 const CONNECTION_CLOSE: HeaderValue = HeaderValue::from_static("close");
 
-/// Serves a connection until it closes or, after `stop`, until in-flight requests complete. Holds the
-/// client's permit until then.
+/// Serves a connection until it closes. Once `stop` is cancelled, serves only until the in-flight requests
+/// complete. The connection counts against its client's connection limit for that whole time.
 pub(super) async fn run(
     client: AcceptedClient,
     activity: Arc<ConnectionActivity>,
@@ -94,8 +94,9 @@ impl Connection {
         };
         match handshake {
             Ok(stream) if is_http2(&stream) => self.serve_http2(stream).await,
-            // `DisconnectDetector` does not work with TLS, so a client that leaves a server-sent event (SSE)
-            // stream is only noticed after two more heartbeats.
+            // `DisconnectDetector` does not work with TLS. If a client leaves a server-sent event (SSE)
+            // stream, the server notices only after it has written two more keep-alive messages to the
+            // stream.
             Ok(stream) => {
                 self.serve_http1(stream, |stream| stream.get_ref().0.as_fd(), &StreamingFlag::default()).await
             }
@@ -147,9 +148,9 @@ impl Connection {
 
     /// Serves HTTP/2.
     ///
-    /// The connection shuts down gracefully if its first request does not arrive within the header read
-    /// timeout, after one to two idle timeouts without a request, or if it is evicted to make room for a new
-    /// client. It closes immediately if the client stops reading responses.
+    /// The connection shuts down gracefully in three cases: its first request does not arrive within the
+    /// header read timeout, no request arrives during a whole idle timeout period, or it is evicted to make
+    /// room for a new client. It closes immediately if the client stops reading responses.
     async fn serve_http2(&self, stream: TlsStream<TcpStream>) {
         let has_recent_request = AtomicBool::new(false);
         let shared = Http2ConnectionState::new(Arc::clone(&self.activity));
@@ -193,9 +194,9 @@ impl Connection {
         }
     }
 
-    /// Returns whether to close the connection after `request`, which is the case for a status poll from an
-    /// address near its connection limit. Waiting buyers can share an address, and their connections would
-    /// otherwise use up that limit while idle between polls.
+    /// Returns true if `request` is a waiting buyer's status poll and comes from an IP address near its
+    /// connection limit. Many buyers can share an address. If their connections stayed open between polls,
+    /// they would use up that limit.
     fn should_close_after(&self, request: &Request<Incoming>) -> bool {
         self.permit.is_near_limit && is_polled_path(request.uri().path())
     }
@@ -242,7 +243,8 @@ impl Connection {
     }
 }
 
-/// Returns a future to wait for if the request has a JWT whose key is being fetched.
+/// If the request's JWT is signed with a key that this node lacks, requests a fetch of the identity
+/// provider's keys. Returns a future that waits for that fetch, or `None` if there is nothing to wait for.
 fn fetch_missing_key(app: &App, headers: &HeaderMap) -> Option<impl Future<Output = ()> + Send + use<>> {
     app.connection_config()
         .key_fetching_verifier
@@ -259,7 +261,8 @@ enum TimeoutPhase {
 fn timeout_phase(error: &hyper::Error) -> Option<TimeoutPhase> {
     // The timeout of `RequestHeadTimer` is the only one without a source error.
     let Some(source) = error.source() else { return error.is_timeout().then_some(TimeoutPhase::Request) };
-    // An HTTP/2 ping went unanswered, or `TCP_USER_TIMEOUT` expired (see `socket`).
+    // An HTTP/2 ping went unanswered, or the socket's `TCP_USER_TIMEOUT` expired because the client accepted
+    // no data.
     let is_send_timeout =
         source.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::TimedOut);
     (error.is_timeout() || is_send_timeout).then_some(TimeoutPhase::Response)

@@ -1,16 +1,16 @@
 //! The connection limit of a listener. Each open connection uses one slot of the limit.
 //!
-//! Below the limit, no connection is closed early. At the limit, a new client waits in a short queue and gets the
-//! slot of a connection that is evicted for it. While that queue is full, the listener accepts nothing, and further
-//! clients wait in the kernel's backlog, where they cost no CPU time.
+//! Below the limit, no connection is closed early. At the limit, a new client waits in a short queue until an
+//! existing connection is evicted to make room. While that queue is full, the listener accepts nothing, and
+//! further clients wait in the kernel's backlog, where they cost no CPU time.
 //!
 //! A client spends [`DISPLACE_AFTER`] in the queue before it displaces a busy connection. The queue's length
 //! therefore bounds the rate of reconnects, to about 1,000 per second, even if every client that is closed or
 //! refused reconnects at once.
 //!
-//! If nothing can be evicted, each client would take a second to leave the queue, and the backlog would take
-//! many seconds to drain. Therefore, while more clients time out than get a slot, the newer half of the queue
-//! is refused at every [`ADVANCE_INTERVAL`]. That refuses up to about 5,000 clients per second.
+//! If nothing can be evicted, each client times out of the queue after a second. At that pace, the backlog
+//! would take many seconds to drain. Therefore, while more clients time out than get a slot, the newer half
+//! of the queue is refused at every [`ADVANCE_INTERVAL`]. That refuses up to about 5,000 clients per second.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -23,23 +23,23 @@ use tokio::time::Instant;
 use super::eviction::{ConnectionActivity, Evictor};
 use crate::limits::ClientPermit;
 
-/// Maximum number of waiting clients. Their sockets count against the file descriptors that the node
-/// reserves.
+/// Maximum number of waiting clients. It is small because each one uses a file descriptor beyond the
+/// connection limit.
 const WAITING_CLIENTS_MAX: usize = 256;
-/// Time after which an idle connection is evicted for a new client without delay. Its client is unlikely to
-/// reconnect at once, so these evictions need no rate limit.
+/// Idle time after which a connection may be evicted as soon as a new client needs its slot. The evicted
+/// client is unlikely to reconnect at once, so these evictions need no rate limit.
 const EVICT_IDLE_AFTER: Duration = Duration::from_secs(2);
-/// Like [`EVICT_IDLE_AFTER`], for the connection of a buyer who has a reservation and may be typing card details.
+/// Like [`EVICT_IDLE_AFTER`], but longer for a buyer who has a reservation and may be typing card details.
 const EVICT_RESERVATION_HOLDER_AFTER: Duration = Duration::from_secs(60);
 /// Time that a waiting client spends in [`WaitStage::New`], and again in [`WaitStage::Displacing`].
 const DISPLACE_AFTER: Duration = Duration::from_millis(250);
-/// Time that a waiting client spends in [`WaitStage::Urgent`] before it is refused. It allows for the round trip
-/// that closing an HTTP/2 connection takes.
+/// Time that a waiting client spends in [`WaitStage::Urgent`] before it is refused. It allows for the round
+/// trip that closing an evicted HTTP/2 connection takes.
 const REFUSE_AFTER: Duration = Duration::from_millis(500);
 /// Interval at which to call [`ConnectionSlots::advance_stages`] while clients wait.
 pub(super) const ADVANCE_INTERVAL: Duration = Duration::from_millis(25);
 
-/// An accepted connection that is within its client's limits.
+/// An accepted connection that has passed the per-client limits.
 pub(super) struct AcceptedClient {
     pub(super) stream: TcpStream,
     pub(super) peer: IpAddr,
@@ -149,7 +149,7 @@ impl ConnectionSlots {
         refused
     }
 
-    /// Ensures that no busy connection closes for a client that no longer waits.
+    /// Withdraws the requests to close busy connections that were made for clients that no longer wait.
     fn cap_close_requests(&self) {
         let displacing_count = self.waiting.partition_point(|waiting| waiting.stage != WaitStage::New);
         let is_urgent = self.waiting.front().is_some_and(|waiting| waiting.stage == WaitStage::Urgent);

@@ -24,7 +24,8 @@ impl StreamingFlag {
 ///
 /// A client may half-close after its request and still read the response, so EOF is normally ignored. But EOF
 /// is also how a browser closes a stream, and hyper would only notice on its second write after that. An idle
-/// stream would then count toward the limit of open streams for up to 30 seconds (two heartbeats).
+/// stream writes only a heartbeat every 15 seconds, so it would count toward the limit of open streams for up
+/// to 30 more seconds.
 pub(super) struct DisconnectDetector {
     stream: TcpStream,
     streaming: StreamingFlag,

@@ -19,16 +19,16 @@ use crate::streams::is_sse_response;
 /// an LRU list without the lock that every request would have to take to update such a list.
 const SAMPLE_SIZE: usize = 32;
 
-/// Values of [`ConnectionActivity::state`] that are not times.
+/// Special values of [`ConnectionActivity::state`]. Any other value is a time.
 const BUSY: u64 = u64::MAX;
 const EVICTED: u64 = u64::MAX - 1;
 
-/// The number of busy connections that should close after their next response. Each response reads it, and only
-/// a listener at its limit writes it.
+/// Asks busy connections to close after their next response. The listener adds requests only while it is at
+/// its connection limit. Every connection checks for a request when it responds.
 #[derive(Default)]
 struct CloseRequests {
     pending_closes: AtomicUsize,
-    /// Whether a connection may close after a successful response, and not only after an error response.
+    /// If set, any response may close a connection. Otherwise only an error response may.
     is_urgent: AtomicBool,
 }
 
@@ -46,7 +46,7 @@ pub(super) struct ConnectionActivity {
 }
 
 impl ConnectionActivity {
-    /// Makes an eviction wake the current task.
+    /// Stores the current task's waker, so that the [`Evictor`] can wake the task to close the connection.
     pub(super) async fn register_task(&self) {
         poll_fn(|context| {
             self.task_waker.get_or_init(|| context.waker().clone());
@@ -76,8 +76,8 @@ impl ConnectionActivity {
         self.is_marked_for_eviction() || self.has_claimed_close.load(Relaxed)
     }
 
-    /// Records whether `response` shows that the client got a reservation. Joining a queue, waitlist or
-    /// lottery does not count, because too many clients do so to give them all priority.
+    /// Records whether `response` gave the client a reservation. Such a client's connection is evicted last.
+    /// Joining a queue, waitlist or lottery earns no such protection, because too many clients join them.
     pub(super) fn record_response(&self, response: &Response) {
         let is_reservation = || {
             response
@@ -99,7 +99,7 @@ impl ConnectionActivity {
     pub(super) fn try_claim_close_request(&self, response: &Response) -> bool {
         let CloseRequests { pending_closes, is_urgent } = &*self.close_requests;
         let is_claimed = pending_closes.load(Relaxed) > 0
-            // An HTTP/2 connection sends further responses while it closes.
+            // Claim only once, because an HTTP/2 connection still sends responses while it closes.
             && !self.has_claimed_close.load(Relaxed)
             && (response.status().as_u16() >= 400 || (is_urgent.load(Relaxed) && !is_sse_response(response)))
             && pending_closes.fetch_update(Relaxed, Relaxed, |count| count.checked_sub(1)).is_ok();
@@ -119,7 +119,7 @@ impl ConnectionActivity {
 /// Chooses which of a listener's connections to close.
 #[derive(Default)]
 pub(super) struct Evictor {
-    /// Includes closed connections until they are sampled or pruned.
+    /// The tracked connections. A closed connection stays here until sampling or pruning removes it.
     connections: VecDeque<Weak<ConnectionActivity>>,
     close_requests: Arc<CloseRequests>,
 }
@@ -142,9 +142,9 @@ impl Evictor {
         activity
     }
 
-    /// Samples the next connections, and evicts the one that has been idle longest, if it has been idle for
-    /// at least `idle_min`. A connection whose client got a reservation is chosen last, and must have been
-    /// idle for `reservation_holder_idle_min`.
+    /// Samples up to `SAMPLE_SIZE` connections, and evicts the one that has been idle longest. Only a
+    /// connection that has been idle for `idle_min` qualifies. A connection whose client got a reservation is
+    /// chosen last, and must have been idle for `reservation_holder_idle_min`.
     pub(super) fn evict_idle(&mut self, idle_min: Duration, reservation_holder_idle_min: Duration) {
         let now = Instant::now();
         let sample = (0..self.connections.len().min(SAMPLE_SIZE)).filter_map(|_| {
@@ -168,8 +168,8 @@ impl Evictor {
         self.close_requests.pending_closes.fetch_add(1, Relaxed);
     }
 
-    /// Lowers the number of pending [`Evictor::request_busy_close`] requests to at most `closes_max`. `is_urgent`
-    /// sets whether the remaining requests may also close a connection after a successful response.
+    /// Lowers the number of pending close requests to at most `closes_max`. If `is_urgent` is set, the
+    /// remaining requests may also close a connection after a successful response.
     pub(super) fn cap_close_requests(&self, closes_max: usize, is_urgent: bool) {
         self.close_requests.pending_closes.fetch_min(closes_max, Relaxed);
         self.close_requests.is_urgent.store(is_urgent, Relaxed);

@@ -1,9 +1,9 @@
 //! Separate HTTP/1.1 timeouts for an idle connection and for a request head that is being received.
 //!
-//! hyper has one timeout for both, which starts when the previous response ends. It is set to the idle
-//! timeout, and [`RequestHeadTimer`] replaces its deadline when the first byte of a request arrives. The timer also
-//! reports when the connection becomes idle, because an idle connection may be evicted (closed to make room
-//! for a new client).
+//! hyper has one timeout for both, which starts when the previous response ends. The server configures it as
+//! the idle timeout, and [`RequestHeadTimer`] replaces the deadline when the first byte of a request arrives.
+//! The timer also reports when the connection becomes idle, because an idle connection may be evicted (closed
+//! to make room for a new client).
 
 use std::io;
 use std::os::fd::BorrowedFd;
@@ -64,8 +64,7 @@ impl RequestHeadTimer {
         }))
     }
 
-    /// Wraps the connection's stream, so that the timer notices when a request begins. `socket` returns the
-    /// stream's socket.
+    /// Wraps the connection's stream, so that the timer notices when a request begins.
     pub(super) fn wrap_stream<S>(
         &self,
         stream: S,
@@ -77,7 +76,8 @@ impl RequestHeadTimer {
     /// Runs each time that hyper starts to wait for a request.
     fn start_waiting(&self, idle_deadline: Instant) {
         let idle_deadline = tokio::time::Instant::from(idle_deadline);
-        // hyper has just read the clock to compute the deadline.
+        // hyper computed the deadline as the current time plus the idle timeout. Subtracting the timeout
+        // gives the current time without another clock read.
         self.0.activity.set_idle(idle_deadline - self.0.idle_timeout);
         let mut deadline = self.deadline();
         if deadline.phase == ConnectionPhase::New {
@@ -89,7 +89,7 @@ impl RequestHeadTimer {
         }
     }
 
-    /// Ignores poisoning: only the connection's task takes the lock.
+    /// Ignores lock poisoning, because only the connection's task takes the lock.
     fn deadline(&self) -> MutexGuard<'_, Deadline> {
         self.0.deadline.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -105,7 +105,7 @@ impl Timer for RequestHeadTimer {
         Box::pin(self.clone())
     }
 
-    /// Keeps the `Sleep`, which the default implementation would allocate again for each request.
+    /// Reuses the existing `Sleep`. The default implementation would allocate a new one for each request.
     fn reset(&self, _: &mut Pin<Box<dyn Sleep>>, idle_deadline: Instant) {
         self.start_waiting(idle_deadline);
     }
@@ -120,7 +120,8 @@ impl Sleep for RequestHeadTimer {}
 impl Future for RequestHeadTimer {
     type Output = ();
 
-    /// hyper polls this only while the head is incomplete, so a head that arrives in one read skips it.
+    /// hyper polls the timer only while the request head is incomplete. If the whole head arrives in one
+    /// read, the header read timeout is therefore never started.
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         let mut deadline = self.deadline();
         if deadline.phase == ConnectionPhase::Idle && self.0.has_received_bytes.load(Ordering::Relaxed) {

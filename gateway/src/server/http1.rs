@@ -11,17 +11,19 @@ pub(super) fn builder(config: &ConnectionConfig, timer: RequestHeadTimer) -> Bui
     let mut builder = Builder::new();
     // A client may half-close after its request and still read the response.
     builder.timer(timer).half_close(true);
-    // `timer` applies `config.header_read_timeout` once a request has begun.
+    // hyper's header timeout also runs while the connection is idle, so it is set to the idle timeout.
+    // `timer` switches to `config.header_read_timeout` once a request has begun.
     builder.header_read_timeout(config.idle_timeout).max_buf_size(config.header_bytes_max);
-    // Copying a short body after the head is cheaper than a vectored write (docs/performance.md).
+    // Copying a short response body into the head's buffer is cheaper than a vectored write.
     builder.writev(false);
     builder
 }
 
 /// Applies the checks that RFC 9112 (sections 3.2 and 6.1) requires and hyper does not perform.
 ///
-/// # Errors Returns a problem if an HTTP/1.1 request lacks exactly one `Host` header, or if the body has a
-/// transfer coding that hyper does not decode. Such a body would be misread.
+/// # Errors
+/// Fails if an HTTP/1.1 request does not have exactly one `Host` header. Also fails if the body has a
+/// transfer coding that hyper does not decode, because such a body would be misread.
 pub(super) fn check_head<B>(request: &Request<B>) -> Result<(), Problem> {
     let headers = request.headers();
     if request.version() == Version::HTTP_11 && headers.get_all(header::HOST).iter().count() != 1 {

@@ -1,4 +1,5 @@
-//! HTTP/2 settings, the executor for request tasks and the state that they share.
+//! HTTP/2 connections: their settings, the state that a connection shares with its requests, and the executor
+//! that runs those requests.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -45,10 +46,11 @@ pub(super) fn builder(
     builder
 }
 
-/// The state that a connection shares with its requests. Each request and each server-sent event stream holds a
-/// reference while it is in progress.
+/// The state that a connection shares with its requests. Each request and each server-sent event stream holds
+/// a reference while it is in progress.
 pub(super) struct Http2ConnectionState {
-    /// The connection's eviction state. The connection counts as idle from the start of its last request.
+    /// Lets the server evict (close) this connection while it is idle, to make room for a waiting client.
+    /// Idle time counts from the start of the last request.
     activity: Arc<ConnectionActivity>,
     close_signal: Notify,
     /// Each open server-sent event stream holds a reference.
@@ -74,8 +76,8 @@ impl Http2ConnectionState {
 
     pub(super) fn finish_request(self: Arc<Self>, response: Response) -> Response {
         self.activity.record_response(&response);
-        // An open event stream would keep the connection open after `GOAWAY`, so closing the connection would
-        // not make room for a waiting client.
+        // Close to make room for a waiting client only if no event stream is open. An open stream would keep
+        // the connection alive after `GOAWAY`.
         if Arc::strong_count(&self.sse_stream_refs) == 1 && self.activity.try_claim_close_request(&response) {
             self.close();
         }
@@ -96,9 +98,10 @@ impl Http2ConnectionState {
         self.close_signal.notify_one();
     }
 
-    /// Waits for [`Http2ConnectionState::close`], or for an eviction while nothing is in progress.
+    /// Waits until [`Http2ConnectionState::close`] is called, or until the connection is evicted while it has
+    /// no request or event stream in progress.
     pub(super) async fn wait_for_close(self: &Arc<Self>) {
-        // The evictor wakes the task.
+        // No waker is registered here, because the code that marks a connection for eviction wakes its task.
         let evicted = poll_fn(|_| {
             if self.activity.is_marked_for_eviction() {
                 if Arc::strong_count(self) == 1 {

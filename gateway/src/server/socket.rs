@@ -14,8 +14,8 @@ use tokio::net::{TcpListener, TcpStream};
 /// order of arrival.
 const LISTEN_BACKLOG: u16 = 4_096;
 
-/// A listener whose connections have the socket options that [`set_socket_options`] sets. Connections inherit the
-/// options from the listening socket, which saves three system calls per connection.
+/// A listener whose connections are configured by [`set_socket_options`]. They inherit the options from the
+/// listening socket, which saves three system calls per connection.
 pub(super) struct ConfiguredListener<'l> {
     listener: &'l TcpListener,
     send_timeout: Duration,
@@ -54,15 +54,15 @@ impl ConfiguredListener<'_> {
     }
 }
 
-/// Disables Nagle's algorithm and bounds unsent data. On Linux, the kernel closes the connection if the client
-/// accepts no data for `send_timeout`, so no task or timer is needed for that.
+/// Disables Nagle's algorithm and bounds unsent data. On Linux, the kernel also closes the connection if the
+/// client accepts no data for `send_timeout`, so the server needs no timer of its own.
 fn set_socket_options(socket: &impl AsFd, send_timeout: Duration) -> io::Result<()> {
     platform::current().limit_unsent_data(socket.as_fd(), send_timeout)?;
     SockRef::from(socket).set_tcp_nodelay(true)
 }
 
-/// Returns whether the kernel has received data on `socket`. Under load, tokio reports the socket as readable
-/// much later.
+/// Returns whether the kernel has received data on `socket`. It asks the kernel directly, because under load
+/// tokio reports the socket as readable much later.
 pub(super) fn has_unread_data(socket: &impl AsFd) -> bool {
     SockRef::from(socket).peek(&mut [MaybeUninit::uninit()]).is_ok_and(|length| length > 0)
 }
@@ -74,7 +74,7 @@ mod tests {
     #[tokio::test]
     async fn unsent_data_is_bounded_when_client_does_not_read() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-        // The connection must inherit its options.
+        // Turn off the per-connection setup, so that the connection has only the options that it inherits.
         let mut configured = ConfiguredListener {
             unconfigured_count: 0,
             ..ConfiguredListener::new(&listener, Duration::from_secs(30))

@@ -1,8 +1,8 @@
 //! Splits large response bodies into small frames.
 //!
-//! Over HTTP/1.1, hyper copies the body into a buffer that lives as long as the connection. It polls no
-//! further frame while the buffer is full, but copies each frame whole. Without splitting, one large response
-//! would pin that much memory until the client disconnects.
+//! Over HTTP/1.1, hyper copies the body into a buffer that lives as long as the connection. Hyper stops
+//! polling for frames while the buffer is full, but it copies each frame whole. Without splitting, the buffer
+//! would grow to the size of the largest response and stay that large until the client disconnects.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};

@@ -15,7 +15,6 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-/// Upper bound on the handshake timeout.
 const HANDSHAKE_TIMEOUT_MAX: Duration = Duration::from_secs(5);
 /// ALPN protocol ids, in order of preference.
 const ALPN_HTTP2: &[u8] = b"h2";
@@ -35,7 +34,8 @@ impl HttpsAcceptor {
     /// Creates an acceptor that presents the latest value of `certificates` in each handshake.
     ///
     /// Clients can resume sessions for several hours with stateless tickets that only this node can decrypt.
-    /// Mobile clients reconnect often, and signing is expensive with some key types.
+    /// Resumption avoids a signature, which is expensive with some key types, each time a mobile client
+    /// reconnects.
     pub fn new(certificates: watch::Receiver<Arc<CertifiedKey>>) -> HttpsAcceptor {
         let mut config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()
@@ -110,7 +110,7 @@ pub(super) enum TlsAcceptError {
 }
 
 impl TlsAcceptError {
-    /// Returns the `reason` metric label.
+    /// Returns the value of the `reason` label in the metric that counts failed handshakes.
     pub(super) fn reason(&self) -> &'static str {
         match self {
             TlsAcceptError::Timeout(_) => "slow",

@@ -18,9 +18,9 @@ use super::split_body::SplitBody;
 /// take any time, as long as the client keeps reading it.
 const SMALL_RESPONSE_BYTES_MAX: u64 = 1 << 20;
 
-/// Tracker of the unsent responses on one connection. Responses created in the same timeout period share an
-/// `Epoch`, and hold a reference to it until they are fully sent. A reference to an old epoch therefore means
-/// a stalled response.
+/// Tracks the responses on one connection that are not fully sent yet. Responses created in the same timeout
+/// period share an `Epoch`, and hold a reference to it until they are fully sent. A reference to an old epoch
+/// therefore means a stalled response.
 #[derive(Default)]
 pub(super) struct UnreadResponses(Mutex<Epoch>);
 
@@ -29,7 +29,8 @@ type Epoch = Arc<()>;
 /// A response body, or a chunk of one, that holds a reference to its epoch.
 struct EpochTracked<T>(T, Epoch);
 
-/// A large body, which moves to the current epoch whenever the connection accepts another chunk.
+/// A large body. Each time the connection accepts another chunk, the body switches to the current epoch,
+/// which restarts its timeout.
 struct LargeBody {
     body: EpochTracked<Body>,
     responses: Arc<UnreadResponses>,
@@ -64,7 +65,7 @@ impl UnreadResponses {
         }
     }
 
-    /// Ignores poisoning: no code panics while holding the lock.
+    /// Locks the current epoch. Poisoning is ignored, because no code panics while holding the lock.
     fn current_epoch(&self) -> MutexGuard<'_, Epoch> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -34,8 +34,8 @@ impl<K, V> WatchMap<K, V> {
 }
 
 impl<K: Clone + Eq + Hash, V> WatchMap<K, V> {
-    /// Subscribes to `key`. If the channel does not exist, creates it with the value from `initial`; any
-    /// later change is published to it.
+    /// Subscribes to the channel of `key`. If the channel does not exist, creates it with the value that
+    /// `initial` returns. `initial` runs under the lock, so the channel misses no later update.
     pub(super) fn subscribe(
         &self,
         key: K,
@@ -48,8 +48,8 @@ impl<K: Clone + Eq + Hash, V> WatchMap<K, V> {
         Ok(Subscription { channels: WatchMap(Arc::clone(&self.0)), key, receiver })
     }
 
-    /// Calls `update` for each channel and publishes each `Some` result. Sends after releasing the lock,
-    /// because waking many subscribers is slow and would block subscribing and unsubscribing.
+    /// Calls `update` for each channel and publishes each `Some` result. The values are sent after the lock
+    /// is released, because waking many subscribers is slow and would block subscribing and unsubscribing.
     pub(super) fn publish(&self, update: impl Fn(&K, &V) -> Option<V>) {
         let updates: Vec<_> = match &*self.lock() {
             None => return,
@@ -70,7 +70,8 @@ impl<K: Clone + Eq + Hash, V> WatchMap<K, V> {
             .for_each(|sender| drop(sender.send_replace(make_value())));
     }
 
-    /// Publishes `value` to the channel of `key` unless it has that value. Sends after releasing the lock.
+    /// Publishes `value` to the channel of `key`, unless the channel already holds an equal value. The value
+    /// is sent after the lock is released.
     pub(super) fn publish_if_changed(&self, key: &K, value: V)
     where
         V: PartialEq,
@@ -92,7 +93,7 @@ impl<K: Clone + Eq + Hash, V> WatchMap<K, V> {
     }
 }
 
-/// Subscription to a channel. Dropping the last one removes the channel.
+/// A subscription to a channel. Dropping a channel's last subscription removes the channel.
 pub(crate) struct Subscription<K: Clone + Eq + Hash, V> {
     channels: WatchMap<K, V>,
     key: K,

@@ -21,7 +21,8 @@ pub(crate) struct StreamHub {
     pub(super) on_queue_subscriber: Notify,
     pub(super) slots: StreamSlots,
     backoff: AdaptiveBackoff,
-    /// Held by the active publisher task. Each listener starts such a task, but only one needs to run.
+    /// Held by the task that publishes updates to the channels. Each HTTP listener starts such a task, but
+    /// only one needs to run.
     pub(super) publisher_lock: Mutex<()>,
 }
 

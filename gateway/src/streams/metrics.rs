@@ -12,7 +12,7 @@ pub(crate) enum StreamKind {
     /// A product's stock.
     Stock,
     Reservation,
-    /// A queue's status.
+    /// The status of a waiting room for buyers.
     Queue,
 }
 
@@ -63,17 +63,15 @@ impl StreamMetrics {
         metrics
     }
 
-    /// Returns the gauge of open streams.
     pub(super) fn open_streams_gauge(&self, kind: StreamKind) -> Gauge {
         self.open.get_or_create_owned(&kind.label())
     }
 
-    /// Returns the counter of sent events.
     pub(super) fn sent_events_counter(&self, kind: StreamKind) -> Counter {
         self.events.get_or_create_owned(&kind.label())
     }
 
-    /// Counts a stream refused at the limit of open streams.
+    /// Counts a stream that was refused because too many streams were open.
     pub(super) fn record_refused(&self, kind: StreamKind) {
         self.refused.get_or_create(&kind.label()).inc();
     }

@@ -1,8 +1,9 @@
 //! Live updates as server-sent events.
 //!
-//! Each watched product, reservation or queue has one channel, and a single task publishes changes to all channels
-//! ([`StreamHub`]). A channel holds only the latest state. A slow subscriber therefore skips intermediate
-//! states, delays no other subscriber and still receives the final state.
+//! Each product, reservation or waiting-room queue that clients subscribe to has one channel in
+//! [`StreamHub`]. A single task publishes changes to all channels. A channel holds only the latest state. A
+//! slow subscriber therefore skips intermediate states, delays no other subscriber and still receives the
+//! final state.
 
 mod channels;
 mod hub;

@@ -1,4 +1,4 @@
-//! The task that publishes changes to the channels behind the server-sent event streams.
+//! The task that publishes state changes to the channels that feed the server-sent event streams.
 
 use std::time::Duration;
 

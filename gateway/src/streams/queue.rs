@@ -1,4 +1,5 @@
-//! Source of server-sent events for a queue's status. Each event is encoded once for all subscribers.
+//! Streams the status of a product group's waiting queue as server-sent events. Each event is encoded once
+//! for all subscribers.
 
 use std::time::{Duration, Instant};
 
@@ -13,15 +14,15 @@ use crate::backend::BackendServices;
 use crate::context::HandlerContext;
 use crate::problem::Problem;
 
-/// Interval between reads of a queue's status. The status is polled, because joins and the passing of time
-/// change it without an event.
+/// Interval between reads of a queue's status. The status must be polled, because it changes without any
+/// notification when buyers join or time passes.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const CONCURRENT_READS_MAX: usize = 64;
 
 pub(crate) struct QueueEventSource(Subscription<GroupId, Bytes>);
 
 impl QueueEventSource {
-    /// Opens the source, if the group exists.
+    /// Subscribes to the status of the group's queue. Fails if the group does not exist.
     pub(crate) async fn open<P: BackendServices>(
         context: &HandlerContext<P>,
         group: GroupId,
@@ -62,8 +63,8 @@ pub(super) async fn publish_queue_statuses<P: BackendServices>(context: &Handler
     }
 }
 
-/// Publishes a group's status if it has changed. A failed or slow read is left to the next poll, so that one
-/// shard does not delay the groups on other shards.
+/// Publishes a group's status if it has changed. A failed or slow read is dropped and retried at the next
+/// poll, so that one slow shard does not delay the groups on other shards.
 async fn publish_group_status<P: BackendServices>(context: &HandlerContext<P>, group: GroupId) {
     let reading = context.public_group_status(&group, Instant::now() + context.request_timeout);
     if let Ok(Ok(access)) = tokio::time::timeout(POLL_INTERVAL, reading).await {

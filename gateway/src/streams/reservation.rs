@@ -1,4 +1,5 @@
-//! Source of server-sent events for one reservation. It rereads the reservation whenever it may have changed.
+//! Produces server-sent events for one reservation, by rereading the reservation whenever it may have
+//! changed.
 
 use std::time::{Duration, Instant};
 
@@ -31,7 +32,7 @@ pub(crate) struct ReservationEventSource<P> {
 }
 
 impl<P: BackendServices> ReservationEventSource<P> {
-    /// Opens the source, if `reader` may see the reservation.
+    /// Opens the source, if `permission` allows reading the reservation.
     pub(crate) async fn open(
         context: &HandlerContext<P>,
         id: ReservationId,

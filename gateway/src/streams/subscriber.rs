@@ -19,14 +19,14 @@ pub(crate) const FINAL_EVENT_ID: &str = "end";
 /// SSE comment that keeps proxies and clients from timing out an idle stream.
 const HEARTBEAT: Bytes = Bytes::from_static(b":\n\n");
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
-/// Range of the browser's reconnect delay. It is randomized because all clients of a stopping node reconnect
-/// together.
+/// Range of the browser's reconnect delay. Each stream gets a random delay, so that the clients of a stopping
+/// node do not all reconnect together.
 const RECONNECT_DELAY_MS: std::ops::Range<u64> = 500..4_500;
 /// Disables response buffering in nginx.
 const NO_BUFFERING_HEADER: (HeaderName, HeaderValue) =
     (HeaderName::from_static("x-accel-buffering"), HeaderValue::from_static("no"));
 
-/// Response extension that marks a stream.
+/// Response extension that marks a response as an SSE stream.
 #[derive(Clone, Copy)]
 struct StreamMarker;
 
@@ -106,7 +106,7 @@ pub(super) fn encode_event(name: &str, object: &impl Serialize) -> Bytes {
     event.into()
 }
 
-/// Like [`event`], for a payload that is already compact JSON.
+/// Like [`encode_event`], for a payload that is already compact JSON.
 pub(super) fn encode_event_from_json(name: &str, json: &[u8]) -> Bytes {
     [b"event: ", name.as_bytes(), b"\ndata: ", json, b"\n\n"].concat().into()
 }
@@ -115,7 +115,7 @@ pub(super) fn mark_as_final_event(event: &Bytes) -> Bytes {
     [b"id: ", FINAL_EVENT_ID.as_bytes(), b"\n", event].concat().into()
 }
 
-/// Encodes the start of a stream: the reconnect delay, the resume ticket and the first event.
+/// Encodes the start of a stream: the reconnect delay, `ticket` as the event id, and the first event.
 fn encode_first_chunk(retry_ms: u64, ticket: Option<&str>, first_event: &Bytes) -> Bytes {
     let ticket = ticket.map(|ticket| format!("id: {ticket}\n")).unwrap_or_default();
     let head = format!("retry: {retry_ms}\n{ticket}");

@@ -1,4 +1,4 @@
-//! The results of a batch of reservation attempts, in JSON.
+//! The JSON response to a batch of reservation requests. Each request in the batch is called an attempt.
 
 use std::borrow::Cow;
 
@@ -39,8 +39,8 @@ impl Serialize for AttemptResultJson<'_> {
             Ok(granted) => granted,
             Err(problem) => return problem.serialize_as_batch_result(self.problem_style, serializer),
         };
-        // Sign as of the creation time, so that a replay returns the same reservation from the batch and the
-        // non-batch endpoint.
+        // The reservation's JSON includes a signed URL for its event stream. Sign it as of the creation time,
+        // so that a replay returns identical JSON from the batch endpoint and the single-request endpoint.
         let signer = self.ticket_keys.url_signer(reservation.created_at);
         let mut map = serializer.serialize_map(None)?;
         map.serialize_entry("status", &201)?;

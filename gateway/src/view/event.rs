@@ -1,4 +1,4 @@
-//! Events in JSON, as the event feed and outgoing webhooks carry them.
+//! The JSON form of events, used by the event feed (`GET /v1/events`) and by outgoing webhooks.
 
 use std::str::FromStr;
 
@@ -98,8 +98,9 @@ impl<'a> WaitingListEventJson<'a> {
 }
 
 impl<'a> EventJson<'a> {
-    /// Renders an event with only the fields that operators may see. Stream URLs are omitted because they
-    /// expire, and every delivery of an event must be identical. Returns `None` for an internal event.
+    /// Renders an event with only the fields that operators may see. Signed URLs for server-sent event
+    /// streams are omitted, because they expire and every delivery of an event must be identical. Returns
+    /// `None` for an internal event, which is never published.
     pub(crate) fn new(shard: ShardId, event: &'a Event) -> Option<EventJson<'a>> {
         let signer = &StreamUrlSigner::NONE;
         let payload = match &event.payload {
@@ -173,13 +174,13 @@ pub enum EventType {
     Dispute,
     /// Units of an order were returned.
     Return,
-    /// A buyer was admitted to a group that has a queue.
+    /// A buyer reached the front of a product group's queue and may now reserve.
     Admission,
     /// A buyer on a waitlist was offered units, which are now held for them.
     Offer,
-    /// An entry in a draw (lottery) won, and got a hold on its units.
+    /// An entry in a lottery draw won, and its units are now reserved for the buyer.
     DrawWin,
-    /// A draw entry lost, and joined the waitlist.
+    /// An entry in a lottery draw lost, and joined the waitlist.
     DrawLoss,
 }
 
@@ -227,7 +228,7 @@ impl EventType {
 }
 
 impl EventType {
-    /// Returns the type of an event, or `None` for an internal event, which is never published.
+    /// Returns the type of an event, or `None` for an internal event.
     pub fn from_payload(payload: &EventPayload) -> Option<EventType> {
         Some(match payload {
             EventPayload::Product(_) => EventType::Product,

@@ -1,4 +1,4 @@
-//! Orders and their refunds, returns and disputes in JSON.
+//! The JSON representations of orders and of their refunds, returns and disputes.
 
 use engine::view::{CaptureStatus, Dispute, OrderStatus, OrderView, RefundStatus, RefundView, ReturnView};
 use engine::{Currency, OrderId, RefundId, ReservationId, ReturnId};

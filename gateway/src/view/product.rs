@@ -1,4 +1,4 @@
-//! Products, their stock and changes to them in JSON.
+//! JSON representations of products, stock levels and stock adjustments.
 
 use engine::view::{Adjustment, ProductView};
 use engine::{AdjustmentId, Currency, PaymentMode, ProductStatus, Stock, UnixMillis};
@@ -53,11 +53,12 @@ pub(crate) struct ProductJson<'a> {
     require_charges: bool,
     /// Whether buyers can join the product's waitlist.
     waitlist: bool,
-    /// The duration of a hold that the waitlist offers. Null means `hold_seconds`.
+    /// The duration of the hold that a waitlisted buyer gets when units become free. Null means
+    /// `hold_seconds`.
     offer_seconds: Option<u64>,
 }
 
-/// The result of a change to a group.
+/// The result of a change to all products of a product group.
 #[derive(Serialize, ToSchema)]
 #[schema(as = GroupChange)]
 pub(crate) struct GroupChangeJson<'a> {
@@ -66,7 +67,7 @@ pub(crate) struct GroupChangeJson<'a> {
     pub(crate) products: u32,
     /// The number of products that changed.
     pub(crate) changed: u32,
-    /// The number of products skipped because they are archived or frozen.
+    /// The number of products skipped because they are archived, or frozen after a failed stock check.
     pub(crate) skipped: u32,
 }
 
@@ -116,8 +117,8 @@ impl<'a> ProductJson<'a> {
     }
 }
 
-/// Maps the epoch, which stands for an omitted `opens_at`, back to null. A client can then `PUT` the response
-/// without changing the product.
+/// Maps the Unix epoch, which is stored for an omitted `opens_at`, back to null. A client can then send a
+/// product response back in a `PUT` without changing the product.
 pub(super) fn optional_opens_at(time: UnixMillis) -> Option<Timestamp> {
     (time != UnixMillis::default()).then_some(Timestamp(time))
 }

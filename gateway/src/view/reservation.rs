@@ -1,4 +1,4 @@
-//! A reservation and its payment in JSON.
+//! The JSON form of a reservation and its payment.
 
 use engine::view::{PaymentError, PaymentStatus, PaymentView, ReservationStatus, ReservationView};
 use engine::{ChargeKind, ChargeLine, Currency, OrderId, ReservationId};
@@ -106,7 +106,8 @@ struct PaymentJson<'a> {
     #[schema(schema_with = schemas::next_action_or_null)]
     next_action: Option<Value>,
     error: Option<PaymentErrorJson<'a>>,
-    /// The total of this attempt. It differs from the reservation's `amount` if that was changed afterwards.
+    /// The total of this attempt. It differs from the reservation's `amount` if the reservation changed
+    /// later.
     amount: u64,
 }
 
@@ -142,8 +143,8 @@ fn provider_payment(payment: &PaymentView, total: u64, audience: ResponseAudienc
     }
 }
 
-/// Returns the provider's `next_action` JSON. Anyone who has it can continue the payment, so only the buyer
-/// gets all of it; observers get its `type`.
+/// Returns the payment provider's `next_action` JSON. Anyone who has this JSON can continue the payment, so
+/// only the buyer gets all of it. Other readers get only its `type`.
 fn visible_next_action(action: &str, audience: ResponseAudience) -> Option<Value> {
     let action: Value = serde_json::from_str(action).ok()?;
     Some(match audience {
@@ -155,7 +156,7 @@ fn visible_next_action(action: &str, audience: ResponseAudience) -> Option<Value
 fn payment_error_json(error: &PaymentError) -> PaymentErrorJson<'_> {
     let (code, decline_code) = match error {
         PaymentError::Declined(decline) => (ErrorCode::PaymentDeclined, Some(&**decline)),
-        // The provider's code describes the shop's account or this server's request, so it is only logged.
+        // Omit the provider's code: it concerns the merchant's account or this server, so it is only logged.
         PaymentError::RequestFailed(_) => (ErrorCode::PaymentRequestFailed, None),
         PaymentError::TimedOut => (ErrorCode::PaymentTimedOut, None),
         PaymentError::Cancelled => (ErrorCode::PaymentCancelled, None),
@@ -164,7 +165,7 @@ fn payment_error_json(error: &PaymentError) -> PaymentErrorJson<'_> {
     PaymentErrorJson { code: code.as_str(), decline_code }
 }
 
-/// Returns a placeholder for an external payment, whose details only the shop knows.
+/// Returns placeholder values for a payment that the merchant collects outside this server.
 fn external_payment(reservation: &ReservationView) -> PaymentJson<'_> {
     PaymentJson {
         status: "processing",

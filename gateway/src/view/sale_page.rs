@@ -1,4 +1,5 @@
-//! The data of the hosted sale page. Anyone may read it, so it has no SKUs or metadata.
+//! The JSON responses behind the sale page, the storefront that this server hosts for a product group. They
+//! are public, so they contain no SKUs or metadata.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Live statistics in JSON.
+//! The JSON form of the live statistics.
 
 use std::collections::BTreeMap;
 
@@ -26,15 +26,15 @@ pub(crate) struct StatsJson<'a> {
     now: Timestamp,
     /// The ID of the node that answered.
     answered_by: u64,
-    /// The IDs of the members that are missing from `nodes`, because they are down, slow or of an older release.
+    /// The IDs of the nodes that are missing from `nodes` because they are down, slow or on an older release.
     not_reached: Vec<u64>,
     /// The counters of each node, for all products.
     nodes: Vec<NodeStatsJson<'a>>,
     /// The inclusive upper bound of each latency bucket except the last, in milliseconds.
     latency_bounds_ms: &'a [f64],
     sale: SaleStatsJson<'a>,
-    /// Up to 100 groups, whatever the `group` parameter: first those on sale, then the scheduled ones, each by
-    /// their number of stock changes.
+    /// Up to 100 product groups, regardless of the `group` query parameter. Groups on sale come first, then
+    /// scheduled groups. Each part is sorted by the number of stock changes.
     groups: Vec<GroupStatsJson<'a>>,
     alarms: AlarmCounts,
 }
@@ -50,19 +50,20 @@ struct NodeStatsJson<'a> {
     /// The time at which the counters were zero. It changes when the node restarts.
     #[schema(schema_with = schemas::time)]
     started_at: Timestamp,
-    /// The count of each outcome that has occurred: `granted`, `replayed` or an error code.
-    /// `shed_before_routing` and `limited_before_routing` count refused requests of any route.
+    /// The count of each outcome that has occurred: `granted`, `replayed` or an error code. Two keys cover
+    /// requests of any route: `shed_before_routing` counts those refused because of overload, and
+    /// `limited_before_routing` counts those refused by a rate limit.
     #[schema(value_type = BTreeMap<String, u64>)]
     attempts: &'a BTreeMap<String, u64>,
-    /// The number of requests in each latency bucket, not cumulative. The last is above the last bound.
+    /// The number of requests in each latency bucket, not cumulative. The last bucket has no upper bound.
     latency_buckets: &'a [u64],
 }
 
-/// The sum over the products of a group, or over all products, as the answering node has applied them.
+/// The totals of one product group, or of all products, according to the node that answered.
 #[derive(Serialize, ToSchema)]
 #[schema(as = SaleStats)]
 struct SaleStatsJson<'a> {
-    /// The time at which these figures were read. The more products they cover, the less often they are read.
+    /// The time at which these figures were read. Figures that cover more products are refreshed less often.
     #[schema(schema_with = schemas::time)]
     read_at: Timestamp,
     /// The number of products, including archived ones.
@@ -72,12 +73,12 @@ struct SaleStatsJson<'a> {
     orders: OrderCountsJson,
     /// The revenue in each currency that has orders.
     revenue: Vec<RevenueJson<'a>>,
-    /// Null unless a group has a queue.
+    /// The totals of the waiting queues. Null unless a product group has a queue.
     #[schema(required)]
     queue: Option<QueueTotals>,
     /// The number of entries that wait on waitlists.
     waitlisted: u64,
-    /// Null unless a group has a draw.
+    /// The totals of the lottery draws. Null unless a product group has a draw.
     #[schema(required)]
     draw: Option<DrawTotals>,
 }
@@ -92,7 +93,7 @@ struct StockTotalsJson {
     sold: u64,
 }
 
-/// The number of reservations in each status. Finished ones are counted for one day.
+/// The number of reservations in each status. A finished reservation stays in the count for one day.
 #[derive(Serialize, ToSchema)]
 #[schema(as = ReservationCounts)]
 struct ReservationCountsJson {
@@ -113,7 +114,7 @@ struct OrderCountsJson {
     cancelled: u64,
 }
 
-/// The revenue in one currency, in its smallest unit.
+/// The revenue in one currency. Amounts are in the currency's smallest unit.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Revenue)]
 struct RevenueJson<'a> {
@@ -125,7 +126,7 @@ struct RevenueJson<'a> {
     refunded: u64,
 }
 
-/// The sum over a group's products.
+/// The totals of one product group.
 #[derive(Serialize, ToSchema)]
 #[schema(as = GroupStats)]
 struct GroupStatsJson<'a> {
@@ -135,8 +136,8 @@ struct GroupStatsJson<'a> {
     name: &'a str,
     #[schema(schema_with = schemas::enum_of::<SaleModeKind>)]
     mode: &'static str,
-    /// The first of `open`, `paused`, `frozen`, `sold_out`, `scheduled`, `closed` and `archived` that a product
-    /// of the group has.
+    /// The highest-ranking status among the group's products. From highest to lowest, the ranking is `open`,
+    /// `paused`, `frozen`, `sold_out`, `scheduled`, `closed`, `archived`.
     #[schema(schema_with = schemas::enum_of::<ProductStatus>)]
     status: &'static str,
     /// The number of products.

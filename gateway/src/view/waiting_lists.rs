@@ -1,5 +1,5 @@
-//! JSON for a product group's access mode (open, queue or draw), and for a buyer's place in a queue or entry
-//! in a waitlist or draw (lottery).
+//! JSON for the way a product group is sold (directly, through a queue or by a lottery draw), and for a
+//! buyer's entry in a queue, waitlist or draw.
 
 use engine::ReservationId;
 use engine::waiting_lists::{EntryStatus, EntryView, QueueState, QueueView, SaleModeKind, WaitingListsView};
@@ -59,11 +59,11 @@ struct QueueJson<'a> {
     state: &'static str,
     /// The number of waiting buyers.
     waiting: u32,
-    /// The number of slots in use.
+    /// The number of admitted buyers who count against `max_active`.
     active: u32,
     /// The number of admissions so far, not counting those by an operator.
     admitted_total: u64,
-    /// The number of those that ended without a hold or an order although units were free.
+    /// The number of admissions that ended without a reservation or an order although units were free.
     no_show_total: u64,
     /// The seed that shuffled the buyers who joined before `opens_at`, in hexadecimal.
     #[schema(required)]
@@ -134,7 +134,8 @@ impl<'a> QueuePlaceJson<'a> {
             _ => return None,
         };
         let wait = entry.entries_ahead.and_then(|ahead| queue.estimated_wait(ahead));
-        // An admitted buyer who finds no free unit waits again, and an operator can extend an ended sale.
+        // The status can still change in both cases. An admitted buyer who finds no free unit waits again. A
+        // waiting buyer can be admitted even after the sale ends, if an operator extends the sale.
         let can_change = matches!(entry.status, EntryStatus::Waiting | EntryStatus::Admitted);
         Some(QueuePlaceJson {
             group,
@@ -154,12 +155,12 @@ impl<'a> QueuePlaceJson<'a> {
 const POLL_SECS_MAX: u64 = 60;
 /// The poll interval for a buyer whose turn could come at any moment, but who may also have a long wait.
 const FRONT_OF_QUEUE_POLL_SECS: u64 = 2;
-/// The target rate of polls for a queue that has not been shuffled yet. The polls are spread out to this
-/// rate, so that they do not all arrive when the queue opens.
+/// The target rate of polls for a queue that has not been shuffled yet. (When a queue opens, it shuffles the
+/// buyers who joined early.) Spreading the polls to this rate keeps them from all arriving at the opening.
 const UNSHUFFLED_QUEUE_POLLS_PER_SEC: u64 = 10_000;
 
-/// Returns the time until a buyer's next poll. It is at most a third of the admission period, so that
-/// a buyer who is admitted just after a poll keeps most of that period.
+/// Returns the time until a buyer's next poll. It is at most a third of the time that an admitted buyer has
+/// to reserve, so that a buyer who is admitted just after a poll keeps most of that time.
 fn poll_after_secs(queue: &QueueView, place: &EntryView) -> u64 {
     let secs_max = (queue.settings.admission_duration.0 / 3_000).clamp(1, POLL_SECS_MAX);
     let secs = match place.entries_ahead {

@@ -9,7 +9,7 @@ use crate::body::DRAW_DELAY_SECONDS_MAX;
 use crate::json::Timestamp;
 use crate::schemas;
 
-/// The state of a group's queue. In the other modes, every field after `mode` is null.
+/// The state of a product group's queue. Unless `mode` is `queue`, every field after `mode` is null.
 #[derive(Serialize, ToSchema)]
 #[schema(as = QueueStatus)]
 pub(crate) struct QueueStatusJson<'a> {
@@ -52,7 +52,7 @@ impl<'a> From<&'a WaitingListsView> for QueueStatusJson<'a> {
     }
 }
 
-/// A draw for the units of a group.
+/// A lottery draw for the units of a product group.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Draw)]
 pub(crate) struct DrawJson<'a> {
@@ -64,29 +64,32 @@ pub(crate) struct DrawJson<'a> {
     opens_at: Option<Timestamp>,
     #[schema(schema_with = schemas::time)]
     closes_at: Timestamp,
-    /// The hash that identifies the drand beacon, in hexadecimal.
+    /// The hash that identifies the drand beacon (a public source of randomness), in hexadecimal.
     chain: String,
     /// The beacon round that decides the draw.
     round: u64,
     #[schema(schema_with = schemas::time)]
     round_due_at: Timestamp,
-    /// The time from `closes_at` to `round_due_at`. Setting the mode again with this value keeps the round.
+    /// The time from `closes_at` to `round_due_at`. To keep the same round when you update the draw's
+    /// settings, send this value again.
     draw_delay_seconds: u64,
-    /// The number of entries.
+    /// The number of buyers who have entered the draw.
     entries: u32,
-    /// The hash of the entries and the stock, in hexadecimal. Save it before `round_due_at` to check the proof.
+    /// The hash of the entries and the stock, in hexadecimal. Save it before `round_due_at`, so that you can
+    /// later check the draw's published proof against it.
     #[schema(required)]
     commitment: Option<String>,
     #[schema(schema_with = schemas::time_or_null, required)]
     committed_at: Option<Timestamp>,
-    /// Whether the round was already due at the commitment. The result of such a draw is unproven.
+    /// Whether `commitment` was made when the round was already due. The round's random value could then have
+    /// been known, so the draw cannot be proven fair.
     late: bool,
     /// The beacon's signature of the round, in hexadecimal.
     #[schema(required)]
     signature: Option<String>,
     /// The number of entries that have won so far.
     winners: u32,
-    /// The duration of a winner's hold. If null, the product's `offer_seconds` applies.
+    /// How long the units stay reserved for a winner. If null, the product's `offer_seconds` applies.
     #[schema(required)]
     offer_seconds: Option<u64>,
     /// The operator's message to buyers.

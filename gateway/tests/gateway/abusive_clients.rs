@@ -1,4 +1,4 @@
-//! Abusive clients on real connections are refused or disconnected without slowing other clients.
+//! Tests over real TCP connections that abusive clients are refused or disconnected without slowing others.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -58,7 +58,7 @@ async fn p99_latency(address: SocketAddr, mut should_continue: impl FnMut() -> b
     latencies.get(latencies.len() * 99 / 100).copied().unwrap_or_default()
 }
 
-/// Raises the open-file limit to the hard limit and returns it.
+/// Raises the soft limit on open files to the hard limit, and returns the new limit.
 fn raise_open_file_limit() -> usize {
     let max = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: max, maximum: max })

@@ -1,4 +1,5 @@
-//! The operator routes that set a product group's access mode (open, queue or draw) and manage its queue.
+//! Tests the operator routes that manage a product group's waiting queue and set its access mode. The mode
+//! decides how buyers get units: directly (`open`), through the queue (`queue`) or by lottery (`draw`).
 
 use axum::http::Method;
 use engine::UnixMillis;
@@ -11,7 +12,7 @@ const ACCESS_MODE_PATH: &str = "/v1/groups/shoe/access";
 const ADMISSIONS_PATH: &str = "/v1/groups/shoe/queue/admissions";
 pub(crate) const QUEUE_PATH: &str = "/v1/groups/shoe/queue";
 
-/// Adds the product `shoe.42`, and gives its group the mode in `settings`.
+/// Creates the product `shoe.42`, and sets the access mode of its product group `shoe` to `settings`.
 pub(crate) async fn with_shoe_group_in_mode(shop: GatewayFixture, settings: Value) -> GatewayFixture {
     shop.create_product("shoe.42", json!({})).await;
     set_access_mode(&shop, &settings).await.assert_status(200);
@@ -31,7 +32,7 @@ pub(crate) fn one_slot_queue_settings() -> Value {
     json!({ "mode": "queue", "max_active": 1 })
 }
 
-/// Returns the backend's time `seconds` from now, in the API's format.
+/// Returns a timestamp in the API's format that is `seconds` ahead of the test backend's clock.
 pub(crate) fn timestamp_after_secs(shop: &GatewayFixture, seconds: u64) -> String {
     let UnixMillis(now_ms) = shop.backend.now();
     let time = std::time::UNIX_EPOCH + std::time::Duration::from_millis(now_ms + seconds * 1_000);

@@ -1,4 +1,5 @@
-//! `docs/api.md` documents exactly the routes that exist, and every error code has a page under `/problems`.
+//! Checks that `docs/api.md` documents exactly the routes that exist, and that every error code has a page
+//! under `/problems`.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +9,7 @@ use crate::fixture::open_auth_gateway;
 
 const API_REFERENCE: &str = include_str!("../../../docs/api.md");
 
-/// Returns the routes listed on the home page.
+/// Returns the routes that the server lists on its home page, `GET /`.
 pub(crate) async fn home_page_routes() -> BTreeSet<String> {
     let page = open_auth_gateway().get("/").await;
     let rows = page.text().split("<tr>").skip(1).map(|row| {
@@ -23,7 +24,7 @@ fn text_between<'t>(text: &'t str, before: &str, after: &str) -> &'t str {
     rest.split_once(after).expect("expected markup is present").0
 }
 
-/// Returns each route in the reference with the text of its section.
+/// Returns each route in `docs/api.md` with the text of its section.
 pub(crate) fn api_reference_sections() -> Vec<(String, &'static str)> {
     let sections = API_REFERENCE.split("\n### `").skip(1);
     let section = |text: &'static str| {

@@ -1,4 +1,4 @@
-//! Assets, and the security headers of the pages that load them.
+//! Tests how static assets are served, and the security headers of the HTML pages that load them.
 
 use std::io::Write;
 

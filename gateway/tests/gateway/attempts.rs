@@ -1,4 +1,5 @@
-//! Creating, reading and cancelling reservations, and purchases.
+//! Tests of creating, reading and cancelling reservations, and of purchases (reserving and paying in one
+//! request).
 
 use serde_json::{Value, json};
 

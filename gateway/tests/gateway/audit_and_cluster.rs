@@ -1,12 +1,12 @@
-//! Audit, cluster status, cluster change, node replacement and snapshot routes.
+//! Tests the routes for audits, cluster status, cluster changes, node replacement and snapshots.
 
 use engine::saga::ProviderResult;
 use serde_json::{Value, json};
 
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, open_auth_gateway};
 
-/// Starts a purchase with the payment intent `intent`, reports `results` for it and returns the reservation
-/// id.
+/// Starts a purchase with the payment intent `intent`, and applies `results` as if the payment provider had
+/// returned them. Returns the reservation id.
 async fn purchase_with_provider_results(
     shop: &GatewayFixture,
     buyer: &str,

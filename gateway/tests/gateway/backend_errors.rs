@@ -1,4 +1,5 @@
-//! Backend failures, timeouts and refusals that occur only in a real cluster.
+//! Tests the gateway's HTTP responses when its backend fails, times out or refuses a request. These faults
+//! normally need a real cluster, so the tests inject them into a fake backend.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! `POST /v1/reservations/batch`: its format, its limits, and its agreement with the non-batch endpoint. An
-//! attempt is one request to reserve.
+//! Tests `POST /v1/reservations/batch`, which runs many reservation attempts in one request. Covers its
+//! format, its limits, and its agreement with the non-batch endpoint.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +31,7 @@ fn with_field(mut attempt: Value, field: &str, value: impl Into<Value>) -> Value
     attempt
 }
 
-/// Returns attempts on `phone` by `count` different buyers.
+/// Returns attempts to reserve the product `phone`, one for each of `count` buyers.
 fn attempts_by_distinct_buyers(prefix: &str, count: usize) -> Vec<Value> {
     (0..count).map(|number| attempt_json("phone", &format!("{prefix}-{number}"))).collect()
 }
@@ -276,7 +276,7 @@ async fn batches_wait_for_capacity_and_keep_finished_results_at_the_deadline() {
 #[tokio::test(start_paused = true)]
 async fn bodies_in_progress_are_bounded() {
     let (shop, mut uploads) = (service_auth_gateway(), JoinSet::new());
-    // A body of unknown length counts as a body of the maximum size.
+    // A body of unknown length counts as the maximum size, so 16 stalled uploads use up the memory budget.
     for _ in 0..16 {
         shop.post(PATH)
             .token(SERVICE_TOKEN)
@@ -342,7 +342,8 @@ async fn run_without_batch(shop: &GatewayFixture, mut attempt: Map<String, Value
     }
 }
 
-/// Blanks the values that depend on random ids, on the time, or on the names of the route's fields.
+/// Blanks the values that may differ between the two endpoints: random ids, times, and the text of validation
+/// errors, which names endpoint-specific fields.
 fn without_volatile_fields(mut result: Value) -> Value {
     let reservation = ["id", "order_id", "stream_url", "created_at", "expires_at"];
     let mut pointers = reservation.map(|field| format!("/reservation/{field}")).to_vec();

@@ -1,4 +1,4 @@
-//! Catalog fields, metadata, list filters and lenient input parsing.
+//! Tests product catalog fields, metadata, list filters and lenient input parsing.
 
 use gateway::backend_api::SubmitError;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! Proof-of-work and CAPTCHA challenges.
+//! Tests the anti-bot challenges (proof of work and CAPTCHA) that the gateway can require of a buyer.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -18,7 +18,7 @@ async fn shop_with_challenges(challenges: ChallengeConfig) -> GatewayFixture {
     GatewayFixture::new(Config { challenges, ..test_config(BuyerAuth::Open) }).with_phone_product().await
 }
 
-/// Solves the challenge in `problem` as a browser would, and returns the `Challenge-Solution` header value.
+/// Solves the challenge in the error response `problem`, and returns the `Challenge-Solution` header value.
 pub(crate) fn solve_proof_of_work(problem: &Value) -> String {
     let challenge: Challenge = serde_json::from_value(problem["challenge"].clone()).expect("valid challenge");
     let solution = solve_challenge(SolveChallengeOptions::new(&challenge)).expect("valid challenge");

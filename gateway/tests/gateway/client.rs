@@ -1,4 +1,4 @@
-//! In-process HTTP client that calls an app without a network.
+//! In-process HTTP client that calls the gateway's [`App`] without a network.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -74,8 +74,8 @@ impl TestRequest {
         self
     }
 
-    /// Sends the request from a task in `tasks` with a body that never arrives, and waits until the gateway
-    /// polls that body.
+    /// Spawns a task in `tasks` that sends the request with a body that never arrives. Waits until the
+    /// gateway polls that body.
     pub(crate) async fn send_with_stalled_body(self, tasks: &mut JoinSet<TestResponse>) {
         let (polled, was_polled) = oneshot::channel();
         let body = futures_util::stream::once(async move {
@@ -146,7 +146,8 @@ impl TestResponse {
         self.json()
     }
 
-    /// Asserts that the response is a well-formed problem with this status and code, and returns its body.
+    /// Asserts that the response is a well-formed problem (RFC 9457 error) with this status and code, and
+    /// returns its body.
     #[track_caller]
     pub(crate) fn assert_problem(&self, status: u16, code: &str) -> Value {
         assert_eq!(self.status, status, "{}", self.text());

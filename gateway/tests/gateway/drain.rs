@@ -1,4 +1,4 @@
-//! Graceful shutdown.
+//! Tests the HTTP server's graceful shutdown (draining).
 
 use std::time::Duration;
 

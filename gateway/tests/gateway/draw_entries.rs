@@ -1,4 +1,4 @@
-//! A buyer's entry in a draw (lottery).
+//! Tests how buyers enter a lottery draw, leave it and read their result.
 
 use serde_json::{Value, json};
 
@@ -8,8 +8,8 @@ use crate::fixture::{ADMIN_TOKEN, GatewayFixture, open_auth_gateway};
 
 const DRAW_ENTRIES_PATH: &str = "/v1/groups/shoe/draw/entries";
 
-/// Returns a shop with a draw for one unit that opens in 10 seconds and closes in 60. The random value that
-/// decides the draw (its beacon round) is due 300 seconds after the close.
+/// Returns a gateway with a draw for one unit. The draw opens in 10 seconds and closes in 60. The public
+/// random value that picks the winner is published 300 seconds after the close.
 async fn shop_with_scheduled_draw() -> GatewayFixture {
     let shop = open_auth_gateway().with_phone_product().await;
     shop.create_product("shoe.42", json!({ "stock": 1, "max_per_buyer": 2 })).await;

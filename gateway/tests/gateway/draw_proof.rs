@@ -1,7 +1,7 @@
-//! The public state of a draw (lottery), its proof, and the submission of the beacon's signature.
+//! Tests the public state of a lottery draw, its proof, and the submission of the signature that decides it.
 //!
-//! When a draw closes, the leader publishes a commitment: a hash of the entries and the stock. A public
-//! randomness beacon then decides the draw with its signature of an agreed round.
+//! When a draw closes, the shard's leader publishes a commitment: a hash of the entries and the stock. A
+//! public randomness beacon signs numbered rounds, and its signature of an agreed round picks the winners.
 
 use std::time::{Duration, UNIX_EPOCH};
 

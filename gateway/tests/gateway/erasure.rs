@@ -1,4 +1,4 @@
-//! Erasing buyers, and the placeholder id that replaces theirs in their records.
+//! Tests buyer erasure, which replaces a buyer's id with a placeholder in all of the buyer's records.
 
 use gateway::EventType;
 use gateway::backend_api::SubmitError;
@@ -22,7 +22,8 @@ fn erase_by_body(shop: &GatewayFixture, buyer: &str) -> TestRequest {
     shop.post("/v1/buyers/erase").json(&json!({ "buyer_id": buyer }))
 }
 
-/// Sells a phone to `buyer`, ends the sale and returns the order's id.
+/// Sells a phone to `buyer` and archives the product, because a running sale blocks erasure. Returns the
+/// order's id.
 async fn finish_sale(shop: &GatewayFixture, buyer: &str) -> String {
     shop.create_product("phone", json!({})).await;
     let order = shop.buy("phone", buyer).await;

@@ -1,4 +1,4 @@
-//! Reading the event log with cursors.
+//! Tests `GET /v1/events`, which pages through the event log with cursors.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -129,7 +129,8 @@ async fn missed_events_return_410() {
     let shop = open_auth_gateway().with_phone_product().await;
     let (_, cursor, _) = fetch_page(&shop, "?limit=1").await;
     for shard in 0..SHARD_COUNT {
-        // Unsubscribing the only consumer discards the retained events.
+        // A shard retains events only for subscribed consumers, and `events` is the only one. Unsubscribing
+        // it therefore discards the retained events.
         let name = || "events".parse().expect("valid name");
         let commands = [Command::Unsubscribe(name()), Command::Subscribe(name())];
         shop.backend.apply(ShardId(shard), commands.into_iter().map(Proposal::new).collect());
@@ -214,7 +215,8 @@ async fn filtered_pages_have_no_gap_or_overlap() {
     }
 }
 
-// Time is paused so that only the number of events limits a request.
+// A request stops scanning at a time limit or at an event limit. Time is paused so that only the event limit
+// applies.
 #[tokio::test(start_paused = true)]
 async fn cursor_passes_skipped_events_in_large_bounded_steps() {
     let shop = open_auth_gateway().with_phone_product().await;

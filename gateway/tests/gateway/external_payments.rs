@@ -1,4 +1,5 @@
-//! Payments that the shop collects itself: checkout, confirm and release.
+//! Tests external payments, which the merchant's backend collects itself. The backend starts one with
+//! `checkout`, and then either completes it with `confirm` or abandons it with `release`.
 
 use serde_json::{Value, json};
 
@@ -12,7 +13,7 @@ async fn shop_with_hold() -> (GatewayFixture, String) {
     (shop, id)
 }
 
-/// Sends one step of an external payment, such as `checkout` or `release`, with a service token.
+/// Sends one step of an external payment, such as `checkout`, with the token of the merchant's backend.
 async fn send_payment_step(shop: &GatewayFixture, id: &str, verb: &str) -> TestResponse {
     shop.post(&format!("/v1/reservations/{id}/{verb}")).token(SERVICE_TOKEN).await
 }

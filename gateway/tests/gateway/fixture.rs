@@ -1,4 +1,4 @@
-//! Test fixture: a gateway over the fake backend, with shortcuts for common requests.
+//! Test fixture: an HTTP gateway that runs on a [`FakeBackend`], with shortcuts for common requests.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,7 @@ pub(crate) const ADMIN_TOKEN: &str = "admin-token";
 /// Timeout that is reached only if a test hangs.
 pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A gateway, its backend and the app for its public listener.
+/// A gateway and its backend. Test requests go to `app`, which serves the gateway's public routes.
 pub(crate) struct GatewayFixture {
     pub(crate) backend: Arc<FakeBackend>,
     pub(crate) gateway: FakeGateway,
@@ -56,7 +56,7 @@ impl GatewayFixture {
         GatewayFixture { app: gateway.public_app(), backend, gateway }
     }
 
-    /// Adds the product `phone` with the default fields.
+    /// Creates the product `phone` with the default fields of [`product_body`].
     pub(crate) async fn with_phone_product(self) -> GatewayFixture {
         self.create_product("phone", json!({})).await;
         self
@@ -85,7 +85,7 @@ impl GatewayFixture {
         TestRequest::new(&self.app, Method::PATCH, &format!("/v1/reservations/{id}")).json(fields)
     }
 
-    /// Builds a request that returns units of an order.
+    /// Builds an admin request that puts `quantity` units of an order back on sale.
     pub(crate) fn return_units(&self, order: &str, key: &str, quantity: i64) -> TestRequest {
         let body = json!({ "quantity": quantity });
         self.post(&format!("/v1/orders/{order}/returns")).token(ADMIN_TOKEN).idempotency_key(key).json(&body)
@@ -99,13 +99,13 @@ impl GatewayFixture {
         TestRequest::new(&self.app, Method::DELETE, path)
     }
 
-    /// Puts a product with `fields` merged over the defaults.
+    /// Creates or replaces a product. `fields` overrides the defaults of [`product_body`].
     pub(crate) async fn put_product(&self, id: &str, fields: Value) -> TestResponse {
         let path = format!("/v1/products/{id}");
         self.put(&path).token(ADMIN_TOKEN).json(&product_body(fields)).await
     }
 
-    /// Creates a product with `fields` merged over the defaults and returns it.
+    /// Like [`Self::put_product`], but asserts that the product is new and returns its JSON.
     pub(crate) async fn create_product(&self, id: &str, fields: Value) -> Value {
         self.put_product(id, fields).await.assert_status(201)
     }
@@ -137,7 +137,7 @@ impl GatewayFixture {
         response.string_field("id")
     }
 
-    /// Reserves and confirms one unit, and returns the order id.
+    /// Reserves one unit, confirms its payment and returns the order id.
     pub(crate) async fn buy(&self, product: &str, buyer: &str) -> String {
         let reservation = self.reserve(product, buyer).await;
         let response = self.confirm_payment(&reservation, 99_900, "usd").await;
@@ -145,7 +145,7 @@ impl GatewayFixture {
         response.string_field("order_id")
     }
 
-    /// Builds a request that confirms an external payment.
+    /// Builds a request that marks a reservation as paid outside flashsale.
     pub(crate) fn confirm_payment(&self, reservation: &str, amount: u64, currency: &str) -> TestRequest {
         let body = json!({ "payment_reference": "pay-1", "amount": amount, "currency": currency });
         self.post(&format!("/v1/reservations/{reservation}/confirm")).token(SERVICE_TOKEN).json(&body)

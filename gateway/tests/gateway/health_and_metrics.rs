@@ -1,4 +1,4 @@
-//! Health probes, metrics, the home page and the admin listener.
+//! Tests the health probes, the metrics, the home page and the separate listener for admin routes.
 
 use axum::http::Method;
 use gateway::{App, BuyerAuth, Config, OperatorListener};

@@ -1,4 +1,4 @@
-//! Access matrix of routes and callers in each authentication mode.
+//! Tests which callers may use which routes in each authentication mode.
 
 use axum::http::Method;
 use serde_json::{Value, json};
@@ -10,8 +10,7 @@ use crate::fixture::{
 };
 use crate::jwt;
 
-/// The columns of the matrix as `(token, buyer)`: anonymous, a buyer without a token, then each role without
-/// and with a buyer.
+/// The callers that each route is tested with, as `(bearer token, Buyer-Id header)`.
 const CALLERS: [(Option<&str>, Option<&str>); 8] = [
     (None, None),
     (None, Some("b-1")),
@@ -141,13 +140,13 @@ async fn service_mode_enforces_access_matrix() {
     assert_access_matrix(&service_auth_gateway(), |rule| rule.expected_in_service_mode).await;
 }
 
-/// Role tokens grant the same access as in service mode.
 #[tokio::test]
 async fn jwt_mode_gives_role_tokens_service_mode_access() {
     assert_access_matrix(&jwt::jwt_auth_gateway(), |rule| rule.expected_in_service_mode).await;
 }
 
-/// A buyer's JWT grants what `Buyer-Id` alone grants in open mode, and no operator access.
+/// A buyer's JWT opens the same routes as the `Buyer-Id` header does in the `open` authentication mode. It
+/// opens no operator routes.
 #[tokio::test]
 async fn buyer_jwt_grants_only_buyer_routes() {
     let shop = jwt::jwt_auth_gateway();
@@ -156,7 +155,8 @@ async fn buyer_jwt_grants_only_buyer_routes() {
     for rule in access_rules() {
         let response = request_as_caller(&shop, &rule, 0).token(&alice).await;
         if rule.path == "/metrics" {
-            // This route is not rate limited, so it does not spend CPU on verifying JWTs.
+            // `/metrics` refuses JWTs without verifying them. The route has no rate limit, so verification
+            // would let anyone use up CPU time.
             response.assert_problem(401, "unauthenticated");
             continue;
         }

@@ -1,5 +1,4 @@
-//! The import preview's authorization, size limit and concurrency limit. `tests/cli/catalog` tests the import
-//! plans.
+//! Tests the authorization, size limit and concurrency limit of the route that previews a product import.
 
 use std::convert::Infallible;
 use std::time::Duration;

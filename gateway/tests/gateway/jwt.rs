@@ -1,4 +1,4 @@
-//! Buyer authentication with JWTs. Token validation itself is covered by the verifier's unit tests.
+//! Tests buyer authentication with JWTs. The unit tests of `gateway::jwt` cover token validation itself.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;

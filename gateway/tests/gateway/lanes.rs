@@ -1,12 +1,12 @@
-//! Products whose stock is split into lanes, one per shard. Each buyer reserves from one fixed lane, the home
-//! lane.
+//! Tests products whose stock is split into lanes, one per shard. Each buyer reserves from one fixed lane.
 
 use serde_json::{Value, json};
 
 use crate::backend::{Fault, RequestGate};
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, open_auth_gateway};
 
-/// Creates `shoe` with 10 units, which are all in lane 1. That is the home lane of `dora` and `frank`.
+/// Creates the product `shoe` with 10 units, all in lane 1. The buyers `dora` and `frank` reserve from that
+/// lane.
 async fn shop_with_lanes() -> GatewayFixture {
     let shop = open_auth_gateway();
     assert_eq!(shop.create_product("shoe", json!({ "lanes": 3 })).await["lanes"], 3);

@@ -219,7 +219,8 @@ async fn attempts_are_shed_when_queue_delay_is_high() {
     shop.reservation_request("phone", "b-64", "k", 1).await.assert_status(201);
 }
 
-/// Returns a gateway whose only in-flight slot is held by a reservation request that is blocked at the gate.
+/// Returns a gateway that allows one request in flight, a gate that blocks one reservation request in the
+/// backend, and the task that sent that request.
 async fn shop_at_in_flight_limit() -> (GatewayFixture, Arc<RequestGate>, JoinHandle<TestResponse>) {
     let shop = GatewayFixture::new(Config { in_flight_max: 1, ..test_config(BuyerAuth::Open) })
         .with_phone_product()

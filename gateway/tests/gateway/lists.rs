@@ -1,4 +1,4 @@
-//! Ordering, pagination and filtering of lists.
+//! Tests the ordering, pagination and filtering of the API's list endpoints.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,5 @@
-//! Black-box tests of every gateway route and error code, against an in-process backend with the real engine.
+//! Black-box tests of every route and error code of the HTTP gateway. Instead of a cluster, they use an
+//! in-process backend that runs the real sales state machine.
 
 mod abusive_clients;
 mod access_mode;

@@ -1,4 +1,4 @@
-//! The OpenAPI document is self-contained and consistent with the router and `docs/api.md`.
+//! Tests that the OpenAPI document is self-contained and consistent with the router and `docs/api.md`.
 
 use std::collections::BTreeSet;
 
@@ -137,7 +137,7 @@ async fn document_lists_error_codes_from_api_reference() {
             .find(|(described, _)| *described == route)
             .expect("route is in the OpenAPI document");
         let codes = error_codes(&document, operation);
-        // Codes with status 402 appear only inside a payment object, never as a response.
+        // Skip the codes with status 402. They appear only inside a payment object, never as a response.
         for code in ErrorCode::ALL.into_iter().filter(|code| code.status().as_u16() != 402) {
             let code = code.as_str();
             if section.contains(&format!("`{code}`")) {

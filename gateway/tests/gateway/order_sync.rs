@@ -1,5 +1,5 @@
-//! Syncing an order (reading its state from the payment provider), and how the API shows refunds, disputes
-//! and captures that were made at the provider.
+//! Tests the sync of an order, which reads the order's state from the payment provider. Also tests how the
+//! API shows refunds, disputes and captures that were made directly at the provider.
 
 use engine::UnixMillis;
 use engine::saga::{ObservedPayment, ObservedRefund, ProviderResult};
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway};
 use crate::payments::{authorize_payment, shop_with_provider_product};
 
-/// A shop with one captured order of 99,900.
+/// A gateway with one order, whose payment of 99,900 cents has been captured.
 struct CapturedOrderFixture {
     shop: GatewayFixture,
     reservation_id: String,
@@ -24,7 +24,8 @@ impl CapturedOrderFixture {
         CapturedOrderFixture { shop, reservation_id, order_id }
     }
 
-    /// Requests a sync and reports its result. The engine ignores a result that was not requested.
+    /// Requests a sync, then feeds `refunds` and `disputes` to the engine as the provider's answer. The
+    /// request comes first because the engine ignores an answer that nobody requested.
     async fn sync(&self, refunds: Vec<ObservedRefund>, disputes: Vec<Dispute>) {
         let requested =
             self.shop.post(&format!("/v1/orders/{}/sync", self.order_id)).token(ADMIN_TOKEN).await;

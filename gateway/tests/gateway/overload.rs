@@ -1,4 +1,4 @@
-//! A node at its limits: eviction of connections, and the priority of payments.
+//! Tests that an overloaded node evicts connections and gives priority to payment requests.
 
 use std::time::{Duration, Instant};
 
@@ -34,7 +34,8 @@ async fn repeat_request_until(conn: &mut RawConnection, request: &str, is_done: 
 async fn new_client_evicts_only_the_longest_idle_connection() {
     let (shop, server) = server_with_connection_limit(3).await;
     let mut open = join_all([server.connect(), server.connect(), server.connect()]).await;
-    // Idle times are compared in milliseconds.
+    // Use each connection for 5 ms, because the server compares idle times in milliseconds. Connection 1 ends
+    // up idle the longest.
     for index in [0, 1, 2, 0, 2] {
         let until = Instant::now() + Duration::from_millis(5);
         assert!(
@@ -162,9 +163,9 @@ async fn new_clients_are_refused_early_while_waiting_clients_time_out() {
     server.stop().await;
 }
 
-/// Checks that `b-1` can pay for the reservation `id` while new reservation attempts fail with `status`. Also
-/// checks that a client that sends forged or stalled payment requests loses this priority, and that other
-/// clients keep it.
+/// Checks that buyer `b-1` can pay for the reservation `id` while new reservation requests fail with
+/// `status`. Also checks that a client loses this priority if it sends forged or stalled payment requests,
+/// and that other clients keep it.
 async fn assert_payments_have_priority(shop: &GatewayFixture, id: &str, status: u16) {
     assert_eq!(shop.reservation_request("phone", "b-3", "k", 1).await.status, status);
     let path = |id: &str| format!("/v1/reservations/{id}");
@@ -210,7 +211,8 @@ async fn payments_bypass_the_in_flight_limit() {
     assert_payments_have_priority(&shop, &id, 503).await;
 }
 
-/// Returns a gateway that has used up a global limit of `burst`, and a reservation of `b-1`.
+/// Returns a gateway that has used up its global rate limit of `burst` requests, and the id of a reservation
+/// that buyer `b-1` holds.
 async fn shop_at_global_limit(burst: u32) -> (GatewayFixture, String) {
     let limits =
         LimiterConfig { global: format!("1/h burst {burst}").parse().ok(), ..LimiterConfig::default() };

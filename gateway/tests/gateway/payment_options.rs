@@ -1,4 +1,5 @@
-//! The optional fields of payments and purchases. Each test covers both routes.
+//! Tests the optional payment fields. Each test covers two routes: paying for an existing reservation, and
+//! purchasing (reserving and paying in one request).
 
 use engine::saga::{PaymentOptions, PaymentParams};
 use serde_json::{Value, json};
@@ -7,8 +8,8 @@ use crate::client::{TestRequest, TestResponse};
 use crate::fixture::{GatewayFixture, SERVICE_TOKEN};
 use crate::jwt;
 
-/// Pays for a reservation and makes a purchase, each with `fields` and in a new shop. Returns each response
-/// with the parameters that reached the engine.
+/// Pays for a reservation and makes a purchase, each with `fields` and on a new gateway. Returns each
+/// response with the payment parameters that the gateway passed to its backend.
 async fn pay_and_purchase(token: &str, fields: &Value) -> Vec<(TestResponse, Option<PaymentParams>)> {
     let mut results = Vec::new();
     for is_purchase in [false, true] {
@@ -44,8 +45,8 @@ async fn accepted_params(token: &str, fields: &Value) -> PaymentParams {
     first
 }
 
-/// Absent, null and empty fields must all yield the default options. Defaults are not encoded, so such a
-/// request has the same idempotency fingerprint as in earlier releases.
+/// Absent, null and empty fields must all yield the default options. Default options are left out of the
+/// request hash that is stored with an idempotency key, so the hash stays the same as in earlier releases.
 #[tokio::test]
 async fn absent_null_and_empty_fields_set_no_option() {
     let nulls = json!({

@@ -1,4 +1,5 @@
-//! Limits on waiting buyers: polling as instructed is never refused, and abuse is bounded.
+//! Tests the limits on buyers who poll their status in a queue, waitlist or lottery draw. Polling at the
+//! interval that the server asks for is never refused, and abusive polling is limited.
 
 use std::time::Duration;
 
@@ -14,8 +15,8 @@ use crate::raw_http::{HEALTHZ_REQUEST, TestServer};
 
 const CLIENT_IP: &str = "203.0.113.7";
 
-/// Returns a shop with a queue. Its limits allow two requests per address and per buyer, and challenge a
-/// third.
+/// Returns a gateway whose product group `shoe` has a queue. Each address and each buyer may send two
+/// requests; a third exceeds both the rate limit and the threshold for an anti-bot challenge.
 async fn rate_limited_shop(buyer_auth: BuyerAuth) -> GatewayFixture {
     let rate = "1/h burst 2".parse().ok();
     let limits = LimiterConfig {
@@ -41,7 +42,8 @@ fn poll_queue(shop: &GatewayFixture, buyer: &str) -> TestRequest {
     shop.get(QUEUE_PATH).buyer(buyer).client_ip(CLIENT_IP)
 }
 
-/// Sends requests until one is rate limited, and returns the name of the limit.
+/// Sends requests until one is rate limited, and returns the name of the limit. Every earlier response must
+/// have `status`.
 async fn first_exceeded_limit(status: u16, request: impl Fn(usize) -> TestRequest) -> String {
     for number in 0..1_000 {
         let response = request(number).await;

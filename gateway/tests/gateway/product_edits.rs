@@ -1,4 +1,4 @@
-//! Partial, conditional and group-wide changes to products and stock.
+//! Tests partial and conditional changes to products and stock, and changes to a whole product group.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! Creating, updating, reading and listing products.
+//! Tests the API endpoints that create, update, read and list products.
 
 use serde_json::{Value, json};
 

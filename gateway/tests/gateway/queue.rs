@@ -1,4 +1,4 @@
-//! A buyer's place in a queue.
+//! Tests the endpoints with which a buyer joins, polls and leaves the waiting queue of a product group.
 
 use serde_json::{Value, json};
 

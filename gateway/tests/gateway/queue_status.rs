@@ -1,4 +1,4 @@
-//! A queue's public status and its stream, and what they cost the shard.
+//! Tests a buyer queue's public status endpoint and stream, and how many shard queries they cause.
 
 use std::time::Duration;
 
@@ -26,12 +26,13 @@ async fn queue_for_one_phone(shop: GatewayFixture) -> GatewayFixture {
     shop
 }
 
-/// Lets the cached status expire. The clock must be paused.
+/// Lets the gateway's cached queue status expire. The tokio clock must be paused.
 async fn expire_cache() {
     tokio::time::advance(Duration::from_millis(300)).await;
 }
 
-/// Returns the results of `count` concurrent requests, and the local and leader queries that they cause.
+/// Sends `count` concurrent GET requests. Returns their status codes, and the numbers of queries that they
+/// caused on the local replica and on the leader.
 async fn get_concurrently(
     shop: &GatewayFixture,
     count: usize,

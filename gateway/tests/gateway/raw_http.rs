@@ -34,8 +34,8 @@ pub(crate) struct TestServer {
 }
 
 impl TestServer {
-    /// Requests `/healthz` on new connections until the status is not `refusal_status`, and returns that status.
-    /// Retries are needed because a closed connection briefly still counts towards the server's limits.
+    /// Requests `/healthz` on new connections until it gets a status other than `refusal_status`. Retries are
+    /// needed because a closed connection briefly still counts towards the server's limits.
     pub(crate) async fn first_status_other_than(&self, refusal_status: u16) -> u16 {
         loop {
             let mut next = self.connect().await;
@@ -61,7 +61,7 @@ impl TestServer {
         RawConnection::connect(self.address).await
     }
 
-    /// Sends the shutdown signal immediately. The returned future waits for the drain to finish.
+    /// Sends the shutdown signal immediately. The returned future waits for the graceful shutdown to finish.
     pub(crate) fn stop(self) -> impl Future<Output = DrainReport> {
         self.stop.send(()).expect("the server is running");
         async {
@@ -126,7 +126,7 @@ impl RawConnection {
         read.is_none() && self.buffer.is_empty()
     }
 
-    /// Reads until the server closes the connection, which it must not reset.
+    /// Reads until the server closes the connection. Panics if the server resets the connection instead.
     pub(crate) async fn read_to_end(&mut self) -> String {
         let mut text = String::new();
         let read = tokio::time::timeout(TEST_TIMEOUT, self.stream.read_to_string(&mut text)).await;

@@ -1,4 +1,4 @@
-//! Order refunds.
+//! Tests the endpoints that create and read refunds of an order.
 
 use serde_json::json;
 

@@ -1,4 +1,5 @@
-//! Changing a held reservation. Its `charges` are amounts that the shop adds to the price, such as shipping.
+//! Tests edits of an unpaid reservation. Its `charges` are amounts that the merchant adds to the price, such
+//! as shipping.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +8,7 @@ use serde_json::{Value, json};
 use crate::client::TestRequest;
 use crate::fixture::{GatewayFixture, SERVICE_TOKEN, open_auth_gateway};
 
-/// A shop in which `b-1` holds one unit at 99,900.
+/// A gateway on which buyer `b-1` has reserved one unit, priced at 99,900 cents.
 struct HoldFixture {
     shop: GatewayFixture,
     id: String,

@@ -1,4 +1,4 @@
-//! Returns: putting some units of an order back on sale, without a refund.
+//! Tests of order returns, which put some units of an order back on sale without a refund.
 
 use engine::saga::ProviderResult;
 use serde_json::json;
@@ -6,7 +6,8 @@ use serde_json::json;
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, open_auth_gateway};
 use crate::payments::{authorize_payment, shop_with_provider_product};
 
-/// Returns a shop and its order of three units, which is the buyer's limit.
+/// Creates a gateway with one order of three units, the most that a buyer may buy. Returns the gateway and
+/// the order's id.
 async fn shop_with_order() -> (GatewayFixture, String) {
     let shop = open_auth_gateway();
     shop.create_product("phone", json!({ "max_per_buyer": 3 })).await;

@@ -1,4 +1,4 @@
-//! Opening, pausing, closing and archiving sales.
+//! Tests opening, pausing, closing and archiving a product's sale.
 
 use serde_json::json;
 

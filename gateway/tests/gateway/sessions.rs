@@ -1,4 +1,4 @@
-//! Session cookies: which nodes accept them, and which requests may use them.
+//! Tests the session cookies that operators get by signing in with an API token.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -82,7 +82,7 @@ async fn altered_and_expired_cookies_are_rejected() {
     let (expiry, mac) = value.split_once('.').expect("an expiry and a MAC");
     let expiry: u128 = expiry.parse().expect("milliseconds");
     assert_eq!((expiry - now_ms()).div_ceil(3_600_000), 12);
-    // This also pins the format, which nodes of different releases must share.
+    // Signing a cookie here also pins the cookie format, which nodes of different releases must share.
     let signed_cookie_value = |expiry: u128| {
         let key = hmac::Key::new(hmac::HMAC_SHA256, ADMIN_TOKEN.as_bytes());
         let mac = hmac::sign(&key, format!("flashsale session {expiry} shop").as_bytes());

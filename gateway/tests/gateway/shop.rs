@@ -1,4 +1,5 @@
-//! The hosted sale page: its public data, its content security policy and buyers' contact details.
+//! Tests the sale page that the gateway serves to buyers: its public data, its content security policy, and
+//! the contact details that buyers enter.
 
 use std::time::Duration;
 

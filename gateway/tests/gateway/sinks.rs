@@ -1,4 +1,4 @@
-//! The status of webhooks and sinks (PostgreSQL or Kafka), and replaying events to them.
+//! Tests reading the status of event sinks (webhooks, PostgreSQL or Kafka) and replaying events to them.
 
 use engine::UnixMillis;
 use gateway::backend_api::{ReplayFrom, SubmitError};

@@ -8,7 +8,7 @@ use tokio::net::TcpStream;
 
 use crate::fixture::TEST_TIMEOUT;
 
-/// An open event stream, or the error response that refused it.
+/// An open event stream, or the error response if the server refused to open the stream.
 pub(crate) struct SseClient {
     stream: TcpStream,
     /// Received bytes that are still in chunked encoding.
@@ -85,7 +85,8 @@ impl SseClient {
         );
     }
 
-    /// Decodes one chunk from `chunked_bytes` into `unparsed_text`. Returns `false` if no complete chunk is buffered.
+    /// Decodes one chunk from `chunked_bytes` into `unparsed_text`. Returns `false` if no complete chunk is
+    /// buffered.
     fn decode_chunk(&mut self) -> bool {
         let Some(line_end) = self.chunked_bytes.windows(2).position(|pair| pair == b"\r\n") else {
             return false;

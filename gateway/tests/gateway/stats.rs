@@ -1,4 +1,4 @@
-//! Live statistics, and the counters that a gateway contributes to them.
+//! Tests `GET /v1/stats` and the gateway's counters of reservation and purchase requests.
 
 use gateway::{BuyerAuth, Config, LimiterConfig};
 use serde_json::json;

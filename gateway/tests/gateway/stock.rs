@@ -1,4 +1,4 @@
-//! Reading and adjusting stock.
+//! Tests the endpoints that read and adjust a product's stock.
 
 use serde_json::json;
 

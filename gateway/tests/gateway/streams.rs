@@ -1,4 +1,4 @@
-//! Server-sent event streams for stock and reservations.
+//! Tests the server-sent event streams that report changes to a product's stock and to a reservation.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -77,8 +77,8 @@ async fn reservation_stream_ends_at_final_status() {
     assert!(last.data["order_id"].is_string(), "{}", last.data);
     assert_eq!(stream.next().await, None);
 
-    // A finished reservation yields one event. A reconnect then gets 204, which stops a browser from
-    // retrying.
+    // The stream of a reservation in a final status sends one event and ends. A reconnect then gets 204,
+    // which stops a browser from retrying.
     let mut stream = SseClient::open(server.address, &path, "Buyer-Id: b-1\r\n").await;
     assert_eq!(stream.next().await.map(|event| event.data["status"].clone()), Some(json!("paid")));
     assert_eq!(stream.next().await, None);
@@ -187,7 +187,7 @@ async fn stream_over_limit_is_refused_until_one_closes() {
     assert!(refused.response_head.contains("retry-after: 1"), "{}", refused.response_head);
     shop.assert_metric("flashsale_streams_refused_total{stream=\"stock\"} 1").await;
     shop.assert_metric("flashsale_streams_open{stream=\"stock\"} 1").await;
-    // An open stream does not count toward the in-flight limit of one request.
+    // `in_flight_max` is 1, but an open stream does not count as an in-flight request, so this succeeds.
     shop.reserve("phone", "b-1").await;
     // The disconnect is detected immediately, without waiting for the next event or heartbeat.
     drop(stream);

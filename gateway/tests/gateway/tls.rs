@@ -35,7 +35,7 @@ fn self_signed_certificate() -> (Arc<CertifiedKey>, CertificateDer<'static>) {
     (Arc::new(certified.expect("key matches the certificate")), certificate)
 }
 
-/// An HTTPS gateway, with its current certificate and the root that clients trust.
+/// An HTTPS gateway, with the certificate that it serves and the certificate that test clients trust.
 struct HttpsShop {
     fixture: GatewayFixture,
     server: TestServer,

@@ -1,4 +1,4 @@
-//! A request that is refused before its body is read still has its body drained, so the connection stays
+//! Tests that the server drains the body of a request that it refuses early, so that the connection stays
 //! usable.
 
 use std::convert::Infallible;

@@ -1,4 +1,5 @@
-//! The opt-in events of queues, waitlists and draws (lotteries).
+//! Tests the events of queues, waitlists and lottery draws. `GET /v1/events` returns them only if the client
+//! asks for their types.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! A product's waitlist.
+//! Tests the waitlist on which buyers wait for units of a sold-out product.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! The expiry actor, which decides when a shard's leader must advance log time (the last batch's timestamp).
+//! The expiry actor, which decides when a shard's leader must propose an empty batch to advance time.
 //!
 //! Reservations expire, payments time out and sales open when a replica applies a batch of commands with a
 //! late enough timestamp. A busy shard applies such batches anyway. On an idle shard, this actor asks the
@@ -17,8 +17,8 @@ use crate::shard::inbox::{InternalWork, ShardInbox};
 use crate::shard::leader_info::LeaderInfo;
 use crate::shard::message::{ShardMessage, TimerDeadlines};
 
-/// Maximum time without a batch while a deadline is pending. A new leader's clock never starts before the
-/// newest batch's timestamp, so this bounds how far a failover or restart can set the clock back.
+/// Maximum time without a batch while a deadline is pending. A new leader's clock starts at or after the
+/// newest batch's timestamp, so a failover or restart can set the clock back by at most this interval.
 const BATCH_INTERVAL_MAX: DurationMillis = DurationMillis(1_000);
 /// Minimum time between two requests for a batch, so that deadlines that are close together share a batch.
 const REQUEST_INTERVAL_MS: u64 = 10;
@@ -26,7 +26,7 @@ const REQUEST_INTERVAL_MS: u64 = 10;
 /// The result of [`ExpiryCore::poll`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExpiryDecision {
-    /// Whether to send [`Message::AdvanceTime`] to the shard.
+    /// Whether to send [`ShardMessage::AdvanceTime`] to the shard.
     pub should_advance_time: bool,
     /// When to poll again.
     pub poll_after: DurationMillis,
@@ -35,13 +35,13 @@ pub struct ExpiryDecision {
 /// The expiry actor's decisions, without clocks or I/O.
 #[derive(Debug, Default)]
 pub struct ExpiryCore {
-    /// Earliest time of the next request, as [`ClockReading::boot_ms`].
+    /// Earliest time at which the next batch may be requested, on the [`ClockReading::boot_ms`] clock.
     next_request_ms: u64,
 }
 
 impl ExpiryCore {
-    /// Decides whether log time must advance to `now`. The leader may lose the requested batch, so the
-    /// request is repeated until `deadlines` shows that it was applied.
+    /// Decides whether to request a batch that advances the shard's time to `now`. The leader may lose that
+    /// batch, so the request is repeated until `deadlines` shows that a batch was applied.
     pub fn poll(
         &mut self,
         reading: ClockReading,
@@ -62,8 +62,9 @@ impl ExpiryCore {
 pub(crate) struct DeadlineSender(watch::Sender<Option<TimerDeadlines>>);
 
 impl DeadlineSender {
-    /// Publishes `deadlines`, which is `None` unless this node leads and a deadline is pending. To avoid a
-    /// wakeup per batch, wakes the actor only if there was no deadline before or the next one moved earlier.
+    /// Publishes `deadlines`, which is `None` unless this node leads and a deadline is pending. Wakes the
+    /// expiry actor only if there was no deadline before or the next deadline moved earlier. This avoids a
+    /// wakeup for every batch.
     pub(super) fn publish(&self, deadlines: Option<TimerDeadlines>) {
         self.0.send_if_modified(|published| {
             let previous = std::mem::replace(published, deadlines);

@@ -1,5 +1,5 @@
 //! The inventory actor, which drains a shard's inbox, passes the messages to the shard's decision logic
-//! ([`ShardCore`]) and performs the resulting actions. Ticks are timer messages that drive timeouts and retries.
+//! ([`ShardCore`]) and performs the resulting actions.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -34,7 +34,7 @@ use crate::shard::state_machine::Raft;
 use crate::shard::stats::ShardStats;
 use crate::waiting_lists::task_channel::WaitingListTaskPublisher;
 
-/// Tick intervals while time-dependent work is pending, and while idle.
+/// Intervals of the timer ticks that drive timeouts and retries: while such work is pending, and while idle.
 const FAST_TICK_INTERVAL: Duration = Duration::from_millis(10);
 const IDLE_TICK_INTERVAL: Duration = Duration::from_millis(100);
 /// Delay before reporting a failed leadership check, to avoid a tight retry loop.
@@ -45,7 +45,7 @@ const ACTIONS_CAPACITY: usize = 2 * COMMANDS_PER_BATCH;
 pub(crate) struct InventoryDeps {
     pub(crate) shard: ShardId,
     pub(crate) inbox: Arc<ShardInbox>,
-    /// The shard's Raft handle, set once the group is running.
+    /// The shard's Raft handle, set once the Raft group is running.
     pub(crate) raft: Arc<OnceLock<Raft>>,
     /// Client for reading the clocks of other nodes.
     pub(crate) clock_poller: ClockPoller,
@@ -59,7 +59,7 @@ pub(crate) struct InventoryDeps {
     /// Queue of pending payment provider work, such as captures and refunds. Filled only while this node
     /// leads.
     pub(crate) payment_tasks: Arc<PaymentTaskQueue>,
-    /// Channel for the term, clock and hashing secret, which are `Some` while this node is ready to lead.
+    /// Publishes the Raft term, clock and hashing secret while this node leads and is ready to serve.
     pub(crate) leader_info: watch::Sender<Option<LeaderInfo>>,
     pub(crate) deadlines: DeadlineSender,
     /// Publisher of the pending work for queues (waiting rooms) and draws (lotteries).
@@ -192,7 +192,7 @@ impl InventoryActor {
         if !self.deps.snapshot_trigger.record_applied(applied_bytes) {
             return;
         }
-        // The handle is unset during log replay at startup; a later entry then triggers the snapshot.
+        // The Raft handle is unset during log replay at startup; a later entry then triggers the snapshot.
         if let Some(raft) = self.deps.raft.get().cloned() {
             self.deps.snapshot_trigger.reset();
             let snapshot = async move { raft.trigger().snapshot().await };
@@ -265,8 +265,8 @@ impl InventoryActor {
         }
     }
 
-    /// Publishes changed products, sales statistics, payment tasks, queue and draw tasks, leader info and
-    /// deadlines.
+    /// Publishes changed products, sales statistics, payment tasks, waiting list tasks, leader info and
+    /// expiry deadlines to the node's other tasks.
     fn publish_state(&mut self) {
         self.update_cache(false);
         let changed_tasks = self.core.engine_mut().take_changed_tasks();
@@ -311,7 +311,7 @@ impl InventoryActor {
         }
     }
 
-    /// Returns the reservations that changed since the last flush, or `None` if some events were not collected.
+    /// Returns the reservations changed since the last flush, or `None` if some events were not collected.
     fn changed_reservations(&self) -> Option<Vec<ReservationId>> {
         let mut reservations = Vec::new();
         for action in &self.actions {
@@ -353,8 +353,8 @@ impl InventoryActor {
         }));
     }
 
-    /// Requests more units of `product` for this shard's lane, and passes the answer to the core. `request_number`
-    /// identifies the request.
+    /// Asks the other shards that share the stock of `product` for more units, and passes the answer to the
+    /// core.
     fn request_units(
         &self,
         ctx: &mut Context<InventoryActor>,
@@ -416,7 +416,7 @@ impl Actor for InventoryActor {
         if let Some(task) = self.proposer.take_task() {
             ctx.spawn(wrap_future(task.run()));
         }
-        // Each tick also drains the inbox, in case a push happened before the waker was set.
+        // Each tick also drains the inbox, in case a message arrived before the waker was set.
         ctx.run_interval(IDLE_TICK_INTERVAL, InventoryActor::tick);
     }
 }

@@ -1,5 +1,5 @@
-//! The node's actix actors. Each passes its inputs to a core (synchronous logic without I/O) and performs the
-//! actions that the core returns.
+//! The node's actix actors. An actor does only the I/O: it passes its inputs to a synchronous state machine,
+//! and performs the actions that the state machine returns.
 
 pub mod expiry;
 pub(crate) mod inventory;
@@ -12,7 +12,8 @@ use engine::DurationMillis;
 use raft::process::abort_on_panic;
 use tokio::time::Instant;
 
-/// Maximum timer delay. Firing early is harmless, because each actor checks what is due.
+/// Longer timer delays are shortened to this. Firing early is harmless, because each actor checks what is
+/// due.
 const TIMER_DELAY_MAX: Duration = Duration::from_secs(3_600);
 
 /// Returns a future that runs `actor` until it stops. Unlike `Actor::start`, it does not swallow a panic.
@@ -41,7 +42,7 @@ impl ActorTimer {
         }
     }
 
-    /// Cancels the timer. `on_timer` must call this first.
+    /// Cancels the timer. The `on_timer` callback given to [`ActorTimer::fire_within`] must call this first.
     fn clear<A: Actor<Context = Context<A>>>(&mut self, ctx: &mut Context<A>) {
         if let Some((_, handle)) = self.0.take() {
             ctx.cancel_future(handle);

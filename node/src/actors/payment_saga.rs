@@ -1,6 +1,6 @@
 //! The payment saga actor, which runs the payment tasks (such as captures and refunds) of the shards that
-//! this node leads. It makes the provider calls that [`SagaCore`] requests and writes each result to the
-//! shard's Raft log. Such a recorded result is called a report.
+//! this node leads. It makes the calls to the payment provider that [`SagaCore`] requests. It writes each
+//! result to the shard's Raft log as a *report*.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,14 +32,14 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 /// deliver its result.
 const COMPLETIONS_MAX: usize = 1_024;
 
-/// Returns this node's estimate of a shard's log time (the clock that timestamps its log entries). Used only
-/// to measure delays and deadlines.
+/// Returns this node's estimate of the time on a shard's clock, which timestamps the shard's log entries. It
+/// is used only to measure delays and deadlines.
 pub type ShardClock = Arc<dyn Fn(ShardId) -> UnixMillis + Send + Sync>;
 
 pub struct SagaDeps<J> {
     pub task_queue: Arc<PaymentTaskQueue>,
     pub provider: Arc<Provider>,
-    /// Writer of task results to the shard's Raft log.
+    /// Writes task results to the shard's Raft log.
     pub journal: Arc<J>,
     pub clock: ShardClock,
 }
@@ -52,7 +52,8 @@ pub struct SagaStats {
     pub failed_reports: u64,
     /// Number of alarms raised. An alarm means that a payment needs an operator's attention.
     pub alarms: u64,
-    /// Number of payment requests that the provider refused because of the request or the shop's account.
+    /// Number of payment requests that the provider refused because of a problem with the request itself or
+    /// with the shop's merchant account, rather than with the buyer's card.
     pub failed_requests: u64,
     /// Number of pending tasks.
     pub tasks: usize,
@@ -62,7 +63,7 @@ pub struct SagaStats {
     oldest_tasks: BTreeMap<PaymentPhase, (ShardId, UnixMillis)>,
 }
 
-/// Handle to the actor. It owns the actor and all of its calls and reports until [`SagaHandle::shutdown`].
+/// Handle to the actor. It owns the actor and the actor's background tasks until [`SagaHandle::shutdown`].
 pub struct SagaHandle {
     stats: watch::Receiver<SagaStats>,
     clock: ShardClock,
@@ -113,8 +114,8 @@ impl SagaHandle {
         Duration::from_millis(oldest.map_or(0, |(shard, started_at)| (self.clock)(shard).since(started_at).0))
     }
 
-    /// Stops making calls, waits up to two seconds for those in flight, and drops the rest. The next leader
-    /// recovers their results.
+    /// Stops making calls, waits up to two seconds for the calls in flight, and drops those that have not
+    /// finished. The next leader recovers the results of the dropped calls.
     pub async fn shutdown(&self) {
         let ShutdownControl { tracker, stop, abort } = &self.shutdown_control;
         stop.cancel();
@@ -137,7 +138,8 @@ struct SagaActor<J> {
     shutdown_control: ShutdownControl,
 }
 
-/// A finished operation: a wait for permission to start a payment, a provider call or a report.
+/// The outcome of a background operation. An operation waits for the rate limiter to let a payment start,
+/// calls the provider, or writes a report.
 struct Completion(OperationId, OperationOutcome);
 
 enum OperationOutcome {
@@ -147,7 +149,8 @@ enum OperationOutcome {
 }
 
 impl<J: ReportWriter> SagaActor<J> {
-    /// Performs the core's actions, publishes the counters and sets the timer. Call this after every input.
+    /// Performs the actions that [`SagaCore`] has queued, publishes the statistics and sets the timer. Call
+    /// this after every input to the core.
     fn flush(&mut self, ctx: &mut Context<Self>) {
         for action in self.core.take_actions() {
             self.perform(action);
@@ -235,7 +238,8 @@ impl<J: ReportWriter> SagaActor<J> {
         token
     }
 
-    /// Converts a deadline in log time to an estimated local instant, or `None` if there is no deadline.
+    /// Converts a deadline on the shard's clock to an estimated local instant. Returns `None` if there is no
+    /// deadline.
     fn local_deadline(&self, id: OperationId, deadline: UnixMillis) -> Option<Instant> {
         let remaining = Duration::from_millis(deadline.since((self.deps.clock)(id.shard())).0);
         Instant::now().checked_add(remaining).filter(|_| deadline != UnixMillis::NEVER)

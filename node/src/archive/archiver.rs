@@ -1,7 +1,8 @@
-//! The leader's work: moves the orders of finished sales into files, and rewrites files to drop restored
-//! orders (those that were moved back into memory). A file is always stored on a quorum before the leader
-//! proposes the command that lists it in the shard's manifest. The manifest's generation counts the changes
-//! of the archive.
+//! Moves the orders of finished sales from memory into archive files. Also rewrites those files to drop
+//! restored orders (orders that were moved back into memory). Runs on each shard's leader.
+//!
+//! A file is always stored on a quorum before the leader proposes the command that adds it to the shard's
+//! manifest (its replicated list of archive files).
 
 use std::io;
 use std::sync::Arc;
@@ -29,13 +30,14 @@ const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(60);
 /// Maximum interval between scans of a shard whose finished sales still have orders in memory. The interval
 /// doubles up to this limit, so that orders that settle one by one do not each get a file.
 const SCAN_INTERVAL_MAX: Duration = Duration::from_secs(600);
-/// Delay between a scan and writing its first file. If an order was just restored for a command, the command
-/// can run before the order is archived again.
+/// Delay between a scan and writing its first file. A command on an archived order first restores the order.
+/// The delay lets that command run before the order is archived again.
 const RESTORE_GRACE: Duration = Duration::from_secs(1);
 /// Ratio of the pause after writing a file to the time that writing it took. The pause leaves disk and CPU to
 /// running sales.
 const PAUSE_FACTOR: u32 = 2;
-/// Maximum attempts to add a file to the manifest while other commands keep changing the generation.
+/// Maximum attempts to add a file to the manifest. An attempt fails if another command has meanwhile advanced
+/// the manifest's generation (its change counter).
 const ATTEMPTS_MAX: usize = 3;
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval between the empty batches that bring an idle shard's log time (its replicated clock) up to date.
@@ -43,13 +45,13 @@ const ADVANCE_INTERVAL: Duration = Duration::from_millis(10);
 
 struct Archiver<'a> {
     context: &'a ArchiveContext,
-    /// Held from reading a generation until its command is applied, so that this node's new files and
-    /// rewrites do not invalidate each other.
+    /// Locked from reading the manifest's generation until the command that uses it is applied, so that this
+    /// node's new files and rewrites do not invalidate each other.
     publish_lock: Mutex<()>,
 }
 
-/// Runs until it is cancelled. A rewrite is the last step of erasing a buyer's data, so rewrites neither wait
-/// for archiving nor depend on `archive_after`.
+/// Runs the archive and rewrite loops until cancelled. A rewrite is the last step of erasing a buyer's data,
+/// so rewrites neither wait for archiving nor depend on `archive_after`.
 pub(super) async fn run(context: &ArchiveContext, archive_after: Option<Duration>) {
     let archiver = Archiver { context, publish_lock: Mutex::new(()) };
     let archiving = OptionFuture::from(archive_after.map(|after| archiver.run_archive_loop(after)));
@@ -96,8 +98,9 @@ impl Archiver<'_> {
         }
     }
 
-    /// Writes files with the settled orders of each product that was archived at or before the time
-    /// `archived_by`. Stops early, without an error, if this node no longer leads.
+    /// Writes the settled orders of finished sales to files. Covers the products that an operator archived
+    /// (took off sale) at or before `archived_by`. Stops early, without an error, if this node no longer
+    /// leads.
     async fn archive_finished_sales(
         &self,
         replica: &Replica,
@@ -229,16 +232,16 @@ impl Archiver<'_> {
     }
 }
 
-/// Returns the shard's log time if this node leads it and its state machine version (rules) supports
+/// Returns the shard's log time, if this node leads the shard and the shard's state machine version supports
 /// archiving.
 fn log_time_if_leader(replica: &Replica) -> Option<UnixMillis> {
     let now = replica.leader_info.borrow().as_ref()?.clock.now(ClockReading::now());
     (replica.stats.active_state_machine_version() > engine::INITIAL_STATE_MACHINE_VERSION).then_some(now)
 }
 
-/// Requests batches until the shard's log time has reached `now`, or for at most [`COMMAND_TIMEOUT`]. Old
-/// reservations and idempotency records keep their orders in memory, and are purged only when a batch is
-/// applied.
+/// Proposes empty batches until the shard's log time reaches `now`, for at most [`COMMAND_TIMEOUT`]. An order
+/// cannot be archived until its old reservation and idempotency records are purged, and the shard purges them
+/// only when it applies a batch.
 async fn advance_log_time_to(replica: &Replica, now: UnixMillis) {
     let deadline = Instant::now() + COMMAND_TIMEOUT;
     while Instant::now() < deadline

@@ -1,4 +1,5 @@
-//! The peer calls of the archive: [`call::ARCHIVE`].
+//! Sends and handles [`call::ARCHIVE`], the RPC between nodes about a shard's archive. The archive is a set
+//! of files that hold the orders of finished sales. A replicated manifest lists these files.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -23,21 +24,21 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for the remaining nodes once a quorum has stored a file. A node that misses the file
 /// fetches it later.
 const STRAGGLER_WAIT: Duration = Duration::from_millis(200);
-/// Time that a replica spends reading files for one audit. The next audit continues where it stopped.
+/// Time that a replica spends verifying files in one audit. The next audit continues where this one stopped.
 const AUDIT_TIME_BUDGET: Duration = Duration::from_secs(4);
 
 /// Variant order is part of the peer protocol: add new variants at the end.
 #[derive(Encode, Decode)]
 enum ArchiveRequest {
-    /// Syncs a file to disk. The response is empty.
+    /// Writes a file and syncs it to disk. The response is empty.
     Store(ArchiveFileId, Vec<u8>),
     /// The response is the file's bytes.
     Fetch(ArchiveFileId),
     /// The response is a `bool`: whether the node has all of these files.
     HasAll(Vec<ArchiveFileId>),
-    /// Verifies the files of one product, or of all products if `None`. The response is an `Option<DamageReport>`.
+    /// Verifies one product's files, or all files if `None`. The response is an `Option<DamageReport>`.
     Audit(Option<ProductId>),
-    /// The response is the replica's active state machine version (rules), a `u16`.
+    /// The response is the replica's active state machine version, a `u16`.
     StateMachineVersion,
 }
 
@@ -85,8 +86,8 @@ impl Archive {
                 send_request(peers, node, replica.shard, encode_request(&ArchiveRequest::HasAll(ids))).await;
             response.is_ok_and(|response| codec::decode(&response).unwrap_or(false))
         };
-        // Wait for the missing files that this node can still fetch. A file that no reachable node has must
-        // not block moving the replica to `node`.
+        // Return `false` while this node can still fetch a missing file from a peer. Ignore a file that no
+        // reachable node has, because it would block moving the replica to `node`.
         for id in missing {
             for peer in peers.connected_nodes() {
                 if has_all(peer, vec![id]).await {
@@ -97,8 +98,8 @@ impl Archive {
         stored_ids.is_empty() || node == *replica.raft.node_id() || has_all(node, stored_ids).await
     }
 
-    /// Verifies files for up to [`AUDIT_TIME_BUDGET`], and returns the damage found, if any. The outer `Option` is
-    /// `None` if the node is stopping.
+    /// Verifies files for up to [`AUDIT_TIME_BUDGET`], and returns the damage found, if any. The outer
+    /// `Option` is `None` if the node is stopping.
     async fn audit(&self, replica: &Replica, product: Option<&ProductId>) -> Option<Option<DamageReport>> {
         let (audited, started_at) = (archive_view(replica).await?, Instant::now());
         let mut damaged = BTreeSet::new();
@@ -127,7 +128,7 @@ impl Archive {
 
 impl Node {
     /// Makes every reachable replica of `shard` verify its archive files, or only those of `product`. Returns
-    /// a violation for each replica that has a missing or damaged file.
+    /// a message for each replica that has a missing or damaged file.
     pub async fn audit_archive(&self, shard: ShardId, product: Option<&ProductId>) -> Vec<String> {
         let replica = self.replicas.get_serving(shard);
         let replica = replica.as_deref();
@@ -162,7 +163,8 @@ impl Node {
     }
 }
 
-/// Sends a file to all members, and returns once this node and a quorum of voters have synced it.
+/// Sends a file to all members of the shard. Returns once this node and a quorum of voters have synced it to
+/// disk.
 pub(super) async fn store_on_quorum(
     context: &ArchiveContext,
     replica: &Replica,
@@ -200,7 +202,7 @@ pub(super) async fn fetch_file(
     send_request(peers, node, shard, encode_request(&ArchiveRequest::Fetch(id))).await
 }
 
-/// Returns whether the shard's leader is known to run the initial state machine version (rules), which has no
+/// Returns whether the shard's leader is known to run the initial state machine version. That version has no
 /// archive.
 pub(super) async fn leader_runs_initial_state_machine(
     slot: &ReplicaSlot,

@@ -1,12 +1,14 @@
-//! The names and layout of archive files. All integers are little-endian.
+//! The names and layout of archive files, which hold orders that were moved out of memory. All integers are
+//! little-endian.
 //!
 //! | Part | Content |
 //! |---|---|
 //! | Table | Magic and format (8 bytes), position count (2), end offset of each record (4 each), CRC-32C (4) |
 //! | Each record | CRC-32C of the order (4), the encoded order. An empty position has no bytes. |
 //!
-//! A position is an order's index in its file. The shard's manifest also has the position count, so fetching
-//! one order takes two reads: the table and the record.
+//! A position is an order's index in its file. The shard's manifest (its in-memory list of archive files)
+//! also stores the position count, which gives the table's size. Fetching one order therefore takes two
+//! reads: the table and the record.
 
 use std::io;
 use std::ops::Range;
@@ -20,8 +22,8 @@ const MAGIC: &[u8; 8] = b"FSORDER1";
 const COUNT_BYTES: usize = 2;
 const CRC_BYTES: usize = 4;
 const OFFSET_BYTES: usize = 4;
-/// Maximum size of a file. It is larger than [`ARCHIVE_FILE_BYTES`] because of the table, the checksums and
-/// the last order, which may cross that limit.
+/// Maximum size of a file. It exceeds the target size [`ARCHIVE_FILE_BYTES`] to leave room for the table, the
+/// checksums and the last order, which may cross the target.
 pub(super) const FILE_BYTES_MAX: usize = 4 * ARCHIVE_FILE_BYTES;
 
 /// The orders of a file, by position.
@@ -69,8 +71,8 @@ pub(super) fn encode<'a>(orders: impl ExactSizeIterator<Item = Option<&'a Archiv
     bytes
 }
 
-/// Decodes a whole file, and verifies it against the checksum and totals in `file`. The result includes
-/// restored orders (moved back into memory) that no rewrite has removed yet.
+/// Decodes a whole file, and verifies it against the checksum and totals in `file`. The result can include
+/// orders that were restored (moved back into memory), because they stay in the file until it is rewritten.
 pub(super) fn decode(file: &ArchiveFile, bytes: &[u8]) -> io::Result<FileOrders> {
     verify_checksum(file.id, bytes)?;
     let content = decode_without_manifest(bytes)?;
@@ -80,7 +82,7 @@ pub(super) fn decode(file: &ArchiveFile, bytes: &[u8]) -> io::Result<FileOrders>
     Ok(content)
 }
 
-/// Decodes a whole file that the manifest does not describe.
+/// Decodes a whole file without comparing it with the checksum and totals in the shard's manifest.
 pub(super) fn decode_without_manifest(bytes: &[u8]) -> io::Result<FileOrders> {
     let too_short = || damage_error("the file is too short");
     let len = bytes.get(MAGIC.len()..).and_then(<[u8]>::first_chunk).ok_or_else(too_short)?;

@@ -1,8 +1,9 @@
-//! The node's index of archived orders (ADR 28). It is derived from the files and can be deleted. All methods
-//! block.
+//! An index that finds orders in this node's archive files. It can be deleted, because it is rebuilt from
+//! those files. All methods block.
 //!
-//! An entry is a key without a value: shard (2 bytes), kind (1), hash (8), file number (8) and position (2),
-//! all big-endian. Hashes can collide, so readers verify the order that an entry points to.
+//! An entry is a database key without a value. Its big-endian fields are: shard (2 bytes), kind of
+//! [`OrderKey`] (1), hash of that key (8), file number (8) and the order's position in the file (2). Hashes
+//! can collide, so readers verify the order that an entry points to.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -28,7 +29,7 @@ const ENTRIES_TABLE: TableDefinition<&IndexEntry, ()> = TableDefinition::new("en
 const FILES_TABLE: TableDefinition<(u16, u64), u64> = TableDefinition::new("files");
 
 pub(super) type IndexEntry = [u8; 21];
-/// Positions in ascending order, by file number.
+/// Maps a file number to the positions of orders in that file, in ascending order.
 pub(super) type PositionsByFile = BTreeMap<u64, Vec<u16>>;
 
 /// A value by which archived orders can be found.
@@ -37,7 +38,7 @@ pub(super) enum OrderKey {
     Order(OrderId),
     Buyer(BuyerId),
     Reference(ShopReference),
-    /// The reservation of an order that was paid through the provider.
+    /// The reservation id of an order that was paid through the payment provider.
     Payment(ReservationId),
     Refund(RefundId),
 }
@@ -58,8 +59,8 @@ impl OrderKey {
 #[derive(Clone, Copy)]
 pub(super) struct IndexEntryBuilder {
     pub(super) shard: ShardId,
-    /// The key for hashing buyer ids and references, so that clients cannot cause collisions and the index
-    /// reveals no buyer.
+    /// The key for hashing buyer ids and the merchant's order references, so that clients cannot cause
+    /// collisions and the index reveals no buyer.
     pub(super) secret: [u8; 16],
 }
 
@@ -92,7 +93,7 @@ impl IndexEntryBuilder {
     }
 }
 
-/// A change of one shard's entries that commits as a whole.
+/// A change to one shard's entries that is committed atomically.
 #[derive(Default)]
 pub(super) struct IndexUpdate {
     pub(super) added: BTreeSet<IndexEntry>,
@@ -110,17 +111,18 @@ pub(super) struct ArchiveIndex {
 
 struct OpenIndex {
     database: Database,
-    /// By shard.
+    /// The coverage of each shard, by shard number.
     coverage: Mutex<BTreeMap<u16, IndexCoverage>>,
 }
 
 /// Which of a shard's archive files are fully indexed.
 #[derive(Default)]
 struct IndexCoverage {
-    /// By file number, the oldest version whose orders all have entries. Later versions only lose orders.
+    /// Maps a file number to the oldest version of that file that is fully indexed. Rewriting a file can only
+    /// remove orders, so later versions are fully indexed too.
     versions: BTreeMap<u64, u64>,
-    /// The last manifest generation whose files were all found to be indexed, so that most lookups need not
-    /// check every file.
+    /// The last generation (revision number) of the [`ArchiveManifest`] whose files were all found to be
+    /// indexed. It saves most lookups from checking every file.
     covered_generation: Option<u64>,
 }
 
@@ -148,7 +150,8 @@ impl ArchiveIndex {
             return Ok(());
         }
         let mut builder = Database::builder();
-        // redb verifies no checksums on reads, and a damaged page could hide an order.
+        // Check integrity now, because redb verifies no checksums on reads and a damaged page could hide an
+        // order.
         builder.set_cache_size(CACHE_BYTES).set_check_integrity_on_open(true);
         let load = |create: &dyn Fn() -> Result<Database, DatabaseError>| {
             catch_redb_panic(|| OpenIndex::load(create()?))
@@ -193,7 +196,8 @@ impl ArchiveIndex {
     ) -> io::Result<PositionsByFile> {
         let (first, last) = (builder.entry(key, 0, 0), builder.entry(key, u64::MAX, u16::MAX));
         let positions = self.with_open_index(|open| {
-            // Starting the transaction under the lock ties it to the coverage that was checked.
+            // Start the transaction under the lock, so that it sees the entries of every file that was
+            // checked.
             let mut coverage = lock(&open.coverage);
             if !coverage.entry(builder.shard.0).or_default().covers(manifest) {
                 return Ok(None);
@@ -211,8 +215,8 @@ impl ArchiveIndex {
         positions.ok_or_else(|| io::Error::other("the archive index is being updated"))
     }
 
-    /// Checks that the index has all `entries`. If not, closes it, so that the next open checks its
-    /// integrity.
+    /// Checks that the index has all `entries`. If one is missing, closes the index, so that the next
+    /// [`ArchiveIndex::open`] checks its integrity.
     pub(super) fn verify(&self, entries: &BTreeSet<IndexEntry>) -> io::Result<()> {
         self.with_open_index(|open| {
             let table = open.database.begin_read()?.open_table(ENTRIES_TABLE)?;
@@ -237,8 +241,8 @@ impl ArchiveIndex {
                 };
             }
             drop((entries, files));
-            // Readers may rely on a file only while all of its entries are committed. So coverage shrinks
-            // before the commit, and grows after it.
+            // Readers may rely on a file only while all of its entries are committed. So stop counting files
+            // as indexed before the commit, and start counting new ones only after it.
             open.set_versions(shard, update, |old, new| old.zip(new).map(|(old, new)| old.max(new)));
             transaction.commit()?;
             open.set_versions(shard, update, |_, new| new);

@@ -1,5 +1,7 @@
-//! Every replica's work: keeps the files, the index and the Raft snapshot consistent with the shard's
-//! manifest (its replicated list of archive files). Also scrubs the files: slowly rereads them to find
+//! Background maintenance of the archive (the files that hold the orders of finished sales).
+//!
+//! A shard's replicated manifest lists its archive files. Every replica keeps its local files, their index
+//! and its Raft snapshot consistent with that manifest. It also slowly rereads (scrubs) the files to find
 //! damage.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,19 +24,19 @@ use super::{Archive, ArchiveContext, ArchiveView, ShardArchive, calls, lock, req
 use crate::replica::Replica;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Minimum pause between two rounds, however many readers are waiting.
+/// Minimum pause between two maintenance rounds, even if reads of the archive are waiting for the next round.
 const ROUND_PAUSE_MIN: Duration = Duration::from_millis(10);
-/// Maximum files that one round fetches, indexes or deletes for a shard. They share one index transaction,
-/// because the entries of a single file already change pages all over the index.
+/// Maximum number of files that one round fetches, indexes or deletes for a shard. A round updates the index
+/// in one transaction for all its files, because even a single file changes pages all over the index.
 const FILES_PER_ROUND: usize = 32;
 /// Pause after each file that the scrub has read.
 const SCRUB_INTERVAL: Duration = Duration::from_secs(10);
 /// A snapshot is taken once the archive has not changed for this long.
 const SNAPSHOT_DEBOUNCE: Duration = Duration::from_secs(1);
-/// Maximum delay of that snapshot if the archive keeps changing.
+/// Maximum time from a change of the archive to the next snapshot, if the archive keeps changing.
 const SNAPSHOT_DELAY_MAX: Duration = Duration::from_secs(300);
-/// Each order in memory adds this much to the minimum interval between those snapshots, so that a large state
-/// is not written continuously.
+/// Each order in memory adds this much to the minimum interval between snapshots that archive changes
+/// trigger. This keeps a large state from being written continuously.
 const SNAPSHOT_INTERVAL_PER_ORDER: Duration = Duration::from_micros(100);
 
 /// The progress of one replica's maintenance.
@@ -44,6 +46,7 @@ struct MaintenanceState {
     idle_at_index: Option<u64>,
     /// The earliest time of the next round. A failure delays it.
     retry_at: Instant,
+    /// The manifest's generation (its count of changes to the archive) in the last round.
     generation: u64,
     order_count: usize,
     pending_snapshot: Option<PendingSnapshot>,
@@ -72,7 +75,8 @@ struct PendingSnapshot {
     last_change_at: Instant,
 }
 
-/// Runs until it is cancelled. An idle shard costs no message to its actor.
+/// Maintains the archives of all local replicas until the future is dropped. Sends no message to the actor of
+/// a shard that has not changed.
 pub(super) async fn run(context: &ArchiveContext) {
     let mut shards: BTreeMap<ShardId, MaintenanceState> = BTreeMap::new();
     let mut is_reader_waiting = false;
@@ -107,7 +111,7 @@ async fn maintain(
 ) -> bool {
     let shard = context.archive.shard(replica.shard);
     let applied = replica.raft.metrics().borrow_watched().last_applied.map_or(0, |last| last.index);
-    // A reader may have closed the index.
+    // A read that fails can close the index. If a read is waiting, run a round, which reopens the index.
     let needs_index = is_reader_waiting && progress.generation > 0;
     if shard.files.take_changed() || needs_index || progress.idle_at_index != Some(applied) {
         progress.idle_at_index = None;
@@ -126,7 +130,7 @@ async fn maintain(
     has_more
 }
 
-/// Runs one round for a shard. Returns whether it left nothing to do.
+/// Fetches, indexes and deletes files to match the shard's manifest. Returns whether nothing is left to do.
 async fn sync_with_manifest(
     context: &ArchiveContext,
     replica: &Replica,
@@ -194,7 +198,8 @@ async fn fetch_missing_files(
         }
     }
     let Some(lost) = lost else { return Ok(true) };
-    // A replica that is behind can list a file that the others have already replaced.
+    // A replica that is behind can list a file that the other replicas have already replaced. In that case,
+    // retry later instead of reporting the file as lost.
     let metrics = replica.raft.metrics().borrow_watched().clone();
     let is_behind = metrics.current_leader.is_none()
         || metrics.last_applied.map(|last| last.index) < metrics.last_log_index;
@@ -211,7 +216,8 @@ async fn fetch_missing_files(
     )))
 }
 
-/// Returns whether a good copy was found. Removes the nodes that do not respond from `sources`.
+/// Looks for an intact copy of `file`, first on the local disk and then on the nodes in `sources`. Returns
+/// whether it found one. Removes the nodes that do not respond from `sources`.
 async fn recover_or_fetch_file(
     context: &ArchiveContext,
     shard: ShardId,
@@ -246,7 +252,7 @@ async fn recover_or_fetch_file(
 }
 
 /// Indexes new files, and deletes obsolete files with their index entries. Returns whether nothing is left to
-/// index or delete. Blocks.
+/// index or delete. Blocks the thread.
 pub(super) fn update_index_and_delete_obsolete_files(
     shard: &ShardArchive,
     index: &ArchiveIndex,
@@ -266,8 +272,8 @@ pub(super) fn update_index_and_delete_obsolete_files(
         return Ok(true);
     }
     let is_indexed = update_index(shard, index, builder, manifest, &obsolete);
-    // Delete the files even if the index update failed, so that an erased buyer's data does not stay on disk.
-    // Readers ignore the leftover entries.
+    // Delete the files even if the index update failed, because they may hold personal data that a buyer
+    // asked to have erased. Readers ignore the leftover index entries.
     obsolete.iter().try_for_each(|&id| shard.files.remove(id))?;
     Ok(is_indexed? && obsolete.len() < FILES_PER_ROUND)
 }
@@ -313,8 +319,8 @@ fn update_index(
     Ok(is_complete && new_files.next().is_none())
 }
 
-/// Requests a snapshot after the archive has changed. Otherwise a restart would load and archive the orders
-/// again, and an erased buyer would stay in the previous snapshot.
+/// Requests a Raft snapshot after the archive has changed. Without a new snapshot, a restart would load and
+/// archive the same orders again, and the old snapshot would keep the personal data of erased buyers.
 async fn snapshot_if_due(replica: &Replica, progress: &mut MaintenanceState) {
     let Some(pending) = &progress.pending_snapshot else { return };
     if replica.raft.metrics().borrow_watched().snapshot.is_some_and(|last| last.index >= pending.log_index) {
@@ -332,8 +338,8 @@ async fn snapshot_if_due(replica: &Replica, progress: &mut MaintenanceState) {
     }
 }
 
-/// Verifies one file at a time, with its index entries, until it is cancelled. A leader also completes
-/// erasures whose requests were interrupted.
+/// Verifies one file at a time, with its index entries, until the future is dropped. If an interrupted
+/// request left an erased buyer's data in the file, the shard's leader also resumes that erasure.
 pub(super) async fn scrub(context: &ArchiveContext) {
     loop {
         sleep(SCRUB_INTERVAL).await;

@@ -1,8 +1,8 @@
-//! The archive: the orders of finished sales, in files on every replica (ADR 28).
+//! The archive moves the orders of finished sales out of memory, into files on every replica.
 //!
-//! A shard's replicated manifest lists the files. The manifest's generation counts the commands that changed
-//! the archive. The leader writes files (`archiver`), and every replica keeps its disk and index consistent
-//! with the manifest (`maintenance`).
+//! Each shard has a replicated manifest that lists its files. The leader writes the files (`archiver`). Every
+//! replica keeps its own files, and its index for looking up orders, consistent with the manifest
+//! (`maintenance`).
 //!
 //! An archived order must be restored (moved back into memory) before it can change. The leader later
 //! rewrites the file without that order.
@@ -45,7 +45,7 @@ use crate::route::Router;
 
 /// The archive's subdirectory of the data directory.
 const ARCHIVE_DIR: &str = "archive";
-/// Maximum blocking threads that read for clients.
+/// The maximum number of blocking threads that read the archive for client requests.
 const READERS_MAX: usize = 8;
 
 /// Where the archive's index is stored.
@@ -53,7 +53,7 @@ const READERS_MAX: usize = 8;
 pub enum IndexStorage {
     /// An embedded database in the data directory.
     Disk,
-    /// In memory. For the simulation, because the database cannot use a simulated disk.
+    /// In memory. The simulation tests use this, because the database cannot run on their simulated disk.
     Memory,
 }
 
@@ -62,7 +62,7 @@ pub enum IndexStorage {
 pub struct ArchiveStats {
     pub orders: u64,
     pub bytes: u64,
-    /// Files that the shard lists and this node lacks or found damaged.
+    /// The number of files in the shard's manifest that are missing or damaged on this node.
     pub missing_files: u64,
     /// Whether the latest attempt to write or index a file failed.
     pub is_failing: bool,
@@ -93,20 +93,22 @@ pub(crate) struct Archive {
 struct ShardArchive {
     id: ShardId,
     files: ArchiveFileStore,
-    /// Set once the replica has the shard's secret.
+    /// Builds index entries. It hashes with the shard's replicated secret key, so it is unset until the
+    /// replica has that key.
     entry_builder: OnceLock<IndexEntryBuilder>,
-    /// The newest generation for which maintenance had stored and indexed all files.
+    /// The newest generation (version number) of the manifest whose files are all stored and indexed on this
+    /// node.
     synced_generation: watch::Sender<u64>,
-    /// Whether a file has restored orders, and so needs a rewrite.
+    /// Whether a file still contains orders that were moved back into memory, and so needs a rewrite.
     needs_rewrite: AtomicBool,
-    /// The file number at which the next scrub or audit continues.
+    /// The number of the next file to check for damage. Files are checked in rotation.
     next_to_verify: AtomicU64,
     stats: Mutex<ArchiveStats>,
     archiver_outage: OutageTracker,
     maintenance_outage: OutageTracker,
 }
 
-/// Whether a recurring job is failing. It logs one error per outage.
+/// Tracks whether a recurring job is failing, so that only one error is logged per outage.
 #[derive(Default)]
 struct OutageTracker(AtomicBool);
 
@@ -129,7 +131,7 @@ impl OutageTracker {
     }
 }
 
-/// What the background work needs.
+/// The state that the archive's background jobs share.
 struct ArchiveContext {
     archive: Archive,
     replicas: Replicas,
@@ -198,9 +200,9 @@ impl Archive {
             shard.archiver_outage.clear();
             shard.maintenance_outage.clear();
             let ids = shard.files.ids();
-            // Remove the index entries first, because after a crash only the files show that there is work
-            // left. Delete the files even if the index fails, so that no orders stay on disk. Leftover
-            // entries are harmless: readers verify what an entry points to.
+            // Remove the index entries before the files, because after a crash only the remaining files show
+            // that the removal is unfinished. Delete the files even if updating the index fails, so that no
+            // orders stay on disk. Leftover entries are harmless: readers verify what an entry points to.
             if !ids.is_empty()
                 && let Err(error) = index.open().and_then(|()| index.remove_shard(shard.id))
             {
@@ -231,11 +233,12 @@ impl Archive {
 }
 
 impl Node {
-    /// Reads the orders of `file` that were not restored, with erased buyers redacted.
+    /// Reads the orders in `file`, except those that were moved back into memory. Redacts the personal data
+    /// of the buyers in `erasures`.
     ///
     /// # Errors
-    /// Fails while this node lacks the file, and permanently once a rewrite has replaced it. Retry with a
-    /// newer manifest.
+    /// Fails while this node lacks the file. Fails permanently once a rewrite has replaced the file; in that
+    /// case, retry with the file from a newer manifest.
     pub async fn read_archive_file(
         &self,
         shard: ShardId,
@@ -272,7 +275,7 @@ impl Node {
 }
 
 /// Verifies `bytes` against the checksum and totals in `file`, and stores them durably in the data directory
-/// of a node that is not running. Blocks.
+/// of a node that is not running. This does blocking I/O.
 ///
 /// # Errors
 /// Returns `InvalidData` if the bytes are not that file.

@@ -1,4 +1,4 @@
-//! Finds and lists archived orders, as of one state of the local replica.
+//! Finds and lists archived orders: the orders of finished sales, which were moved from memory to files.
 
 use std::cmp::Reverse;
 use std::io;
@@ -18,12 +18,12 @@ use super::{Archive, ArchiveUnavailable, ShardArchive, format};
 use crate::Node;
 use crate::remote_reads::{PageQuery, REMOTE_READ_TIMEOUT, RemoteRead};
 
-/// How long a read waits for maintenance to fetch or index the files that it needs.
+/// How long a read waits for the background maintenance task to fetch or index missing files.
 const MAINTENANCE_WAIT: Duration = Duration::from_secs(1);
 
-/// A shard's archive as of one state of the shard. Each order of that state is either in memory or in the
-/// view, never both. Reads of the view fail once one of its files is replaced, and must then be repeated with
-/// a newer view.
+/// A shard's list of archive files at one moment. Each order that existed then is either in memory or in
+/// these files, never both. Once one of the files is replaced, reads fail and must be repeated with a newer
+/// view.
 #[derive(Clone)]
 pub struct ArchiveView {
     pub(super) shard: ShardId,
@@ -48,8 +48,8 @@ impl ArchiveView {
         self.manifest.files().len() == 0
     }
 
-    /// Returns the command that restores `order` (moves it back into memory). The order is redacted, so that
-    /// an erased buyer's data does not enter the Raft log again.
+    /// Returns the command that moves `order` back into memory. If the buyer's personal data was erased, it
+    /// is redacted from the order, so that it does not enter the Raft log again.
     pub(super) fn restore_command(
         &self,
         file: &ArchiveFile,
@@ -79,7 +79,7 @@ impl ListQuery {
             .or_else(|| self.filter.reference.clone().map(OrderKey::Reference))
     }
 
-    /// Returns whether `file` may have a matching order, judging only by its description in the manifest.
+    /// Returns whether `file` may have a matching order, judging by its metadata without reading it.
     fn may_match(&self, file: &ArchiveFile) -> bool {
         self.filter.product.as_ref().is_none_or(|product| *product == file.product)
             && self.filter.group.as_deref().is_none_or(|group| file.product.group() == group)
@@ -89,8 +89,8 @@ impl ListQuery {
 }
 
 impl Archive {
-    /// Returns the archived orders that had `key` when they were written, up to `limit`. They are redacted,
-    /// and wrapped in the commands that would restore them.
+    /// Returns up to `limit` archived orders that matched `key` when they were archived. Each is redacted and
+    /// wrapped in the command that would restore it.
     pub(super) async fn find(
         &self,
         view: &ArchiveView,
@@ -104,8 +104,8 @@ impl Archive {
         self.read_with_retry(view, move |shard, index, view| shard.find(index, view, &key, limit)).await
     }
 
-    /// Runs `read` on a blocking thread. If it fails, waits for maintenance to reach `view` and runs it
-    /// again.
+    /// Runs `read` on a blocking thread. If it fails, waits for the maintenance task to store and index the
+    /// files of `view`, and tries once more.
     async fn read_with_retry<T: Send + 'static>(
         &self,
         view: &ArchiveView,
@@ -220,7 +220,7 @@ fn is_archived(file: &ArchiveFile, reader: &OrderReader<'_>, position: u16) -> b
     reader.has_record(position) && !file.restored_positions.contains(&position)
 }
 
-/// Returns the positions whose orders follow `after`, by binary search.
+/// Returns the positions of the orders that come after the cursor `after`. Uses binary search.
 fn positions_after<'a>(
     reader: &OrderReader<'_>,
     positions: &'a [u16],
@@ -240,8 +240,8 @@ fn positions_after<'a>(
 }
 
 impl Node {
-    /// Completes a page of a list with archived orders. `live` is the page of the orders in memory, and must
-    /// come from the same shard states as `views`.
+    /// Merges archived orders into `live`, a page of the orders in memory. `live` and `views` must have been
+    /// read from the same state of each shard.
     pub async fn merge_archived_orders(
         &self,
         views: &[ArchiveView],
@@ -266,8 +266,8 @@ impl Node {
         Ok(ListPage { items: merged_orders, has_more })
     }
 
-    /// Returns the list position of an order in memory or in the archive. The position of an unknown order is
-    /// estimated from its id. Such an id may also name a shard that does not exist.
+    /// Returns the pagination cursor of an order in memory or in the archive. If the order is unknown, the
+    /// cursor is estimated from the timestamp in `id`. This works even if `id` names a nonexistent shard.
     pub async fn order_cursor(&self, id: OrderId) -> Result<ListCursor, ArchiveUnavailable> {
         let shard = ShardId(id.shard().0 % self.config.shard_count);
         if !self.serves_shard(shard) {

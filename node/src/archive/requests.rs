@@ -1,7 +1,7 @@
-//! Queries and commands that may concern archived orders, and the erasure of a buyer.
+//! Runs queries and commands whose order may have been archived (moved from memory to a file), and erases
+//! buyers' personal data.
 //!
-//! To restore an order is to move it from its archive file back into memory. The archive's generation counts
-//! the commands that changed the archive.
+//! A command can change an archived order only after the order is restored, that is, moved back into memory.
 
 use std::time::Duration;
 
@@ -22,15 +22,17 @@ use crate::remote_reads::RemoteRead;
 use crate::route::Router;
 use crate::shard::request::ShardOp;
 
-/// Pause before the local replica or archive is read again. It also gives a retried command a later arrival
-/// time than its earlier refusal. The leader requires this of a command with an idempotency key.
+/// Pause before the local replica or archive is read again, or a command is retried. After refusing a
+/// command, the leader rejects commands with the same idempotency key unless they arrived later. The pause
+/// ensures that a retry does.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
-/// How long before the deadline a lookup gives up, so that the client gets a definite failure instead of an
-/// unknown outcome.
+/// How long before the deadline a lookup gives up, so that the client is told that the request had no effect
+/// instead of that its outcome is unknown.
 const DEADLINE_MARGIN: Duration = Duration::from_millis(50);
-/// Maximum orders that an erasure restores at once.
+/// Maximum number of archived orders that are restored at once while a buyer is erased.
 const CONCURRENT_RESTORES_MAX: usize = 64;
-/// Timeout for one lookup on another node. It leaves a command time to run after a failed lookup.
+/// Timeout for looking up an order on another node. It is short enough that the command can still run after a
+/// failed lookup.
 const REMOTE_LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 const NOT_FOUND: CommandResult = CommandResult::Refused(Refusal::NotFound);
 
@@ -106,9 +108,9 @@ impl Node {
         target: &OrderRef,
         deadline: Instant,
     ) -> Result<CommandResult, SubmitError> {
-        // Create the request before the restore, because the router records its arrival time now. If a
-        // duplicate with the same idempotency key is refused during the restore, the leader then rejects this
-        // request too.
+        // Create the request before restoring the order, because creating it records its arrival time. If the
+        // leader refuses a duplicate (same idempotency key) during the restore, it then sees that this
+        // request arrived before that refusal, and rejects it too.
         let request = self.router().request_without_timeout(shard, op.clone(), deadline);
         if matches!(op, ShardOp::Command(..))
             && let Ok(Some((_, OrderLocation::Archive(order)))) =
@@ -134,8 +136,9 @@ impl Node {
                         .or(Err(SubmitError::Unavailable))?;
                 }
                 ((generation, OrderLocation::Memory), _) => {
-                    // The order stayed in memory during the last attempt, so the archive did not cause the
-                    // refusal.
+                    // If the archive has not changed since the previous lookup, the order was in memory
+                    // throughout the last attempt. Archiving then did not cause the refusal, so the refusal
+                    // is final.
                     if refused_in_memory_at.replace(generation) == Some(generation) {
                         break;
                     }
@@ -147,8 +150,8 @@ impl Node {
         Ok(result)
     }
 
-    /// Like [`Node::locate_order`], in a state that reflects all earlier changes of the archive. Retries until it
-    /// is cancelled.
+    /// Like [`Node::locate_order`], but sees every change to the archive that completed before the call.
+    /// Retries until the future is dropped.
     async fn locate_order_linearizably(
         &self,
         shard: ShardId,
@@ -167,8 +170,9 @@ impl Node {
         }
     }
 
-    /// Returns a replica's generation and the order's location in it, or `None` if the replica has not
-    /// reached `generation_min` or the archive is not readable.
+    /// Looks up an order in one replica. Returns the replica's archive generation (the number of commands
+    /// that have changed the archive) and the order's location. Returns `None` if the generation is below
+    /// `generation_min` or the archive is not readable.
     pub(crate) async fn locate_order(
         &self,
         shard: ShardId,
@@ -203,9 +207,9 @@ impl Node {
 
     /// Returns a generation that includes every change of the archive that completed before the call.
     async fn archive_generation(&self, shard: ShardId, deadline: Instant) -> Result<u64, SubmitError> {
-        // While this replica has the initial state machine version (rules), ask the leader for its version
-        // first. A leader of the previous release cannot decode the query below. If the leader has a newer
-        // version, this replica is only behind, so wait for it.
+        // The initial state machine version has no archive, and a leader that runs the previous release
+        // cannot decode the query below. So while this replica is at the initial version, first ask for the
+        // leader's version. If the leader's is newer, wait for this replica to catch up.
         while self.runs_initial_state_machine(shard) {
             let slot = self.replicas.slot(shard).ok_or(SubmitError::Unavailable)?;
             if calls::leader_runs_initial_state_machine(slot, self.config.node, &self.peers, deadline).await {
@@ -252,8 +256,8 @@ impl Node {
         results.into_iter().collect::<Result<(), _>>().map(Ok).or(Err(SubmitError::OutcomeUnknown))
     }
 
-    /// Restores the archived orders of a buyer that was just erased. That redacts them, and makes the leader
-    /// rewrite their files. Retries until it is cancelled.
+    /// Restores the archived orders of a buyer who was just erased. Restoring an order removes the buyer's
+    /// data from it, and makes the leader rewrite its archive file. Retries until the future is dropped.
     pub(crate) async fn restore_erased_orders(
         &self,
         shard: ShardId,
@@ -273,7 +277,8 @@ impl Node {
             if view.manifest.generation() >= generation
                 && let Ok(mut orders) = self.archive.find(&view, &key, CONCURRENT_RESTORES_MAX).await
             {
-                // Orders that are not redacted were placed with the same buyer id after the erasure.
+                // Skip orders that still show the buyer: they were placed with the same buyer id after the
+                // erasure.
                 orders.retain(|found| found.order.buyer().is_erased());
                 if orders.is_empty() {
                     return Ok(());
@@ -287,8 +292,8 @@ impl Node {
     }
 }
 
-/// Submits the command that restores `order`. A refusal is ignored: it means that the archive has changed,
-/// which the caller's next lookup shows.
+/// Submits the command that restores `order`. A refusal is ignored, because it only means that the archive
+/// has changed. The caller's next lookup sees that change.
 pub(super) async fn restore_order(
     router: &Router,
     shard: ShardId,

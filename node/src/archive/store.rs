@@ -1,4 +1,4 @@
-//! One shard's archive files on the local disk. Methods that return an `io::Result` block.
+//! Stores one shard's files of archived orders on disk. Methods that return `io::Result` do blocking I/O.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -15,27 +15,27 @@ use tracing::warn;
 use super::format::{self, FILE_BYTES_MAX, FileOrders, file_name};
 use super::{ARCHIVE_DIR, lock};
 
-/// The name of the file that is being written.
+/// The name that a file has until it is completely written.
 const TEMP_FILE_NAME: &str = "unfinished";
 
 pub(super) struct ArchiveFileStore {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     files: Mutex<BTreeMap<ArchiveFileId, StoredFile>>,
-    /// Serializes changes of the directory.
+    /// Allows only one change to the directory at a time.
     write_lock: Mutex<()>,
     is_changed: AtomicBool,
 }
 
 #[derive(Clone, Copy, Default)]
 struct StoredFile {
-    /// The file's size. `None` until measured, so that startup opens no file.
+    /// The file's size. It is measured on first use, so that startup need not open any file.
     bytes: Option<u64>,
     /// A damaged file stays on disk until a good copy replaces it, because most of its orders are readable.
     is_damaged: bool,
 }
 
-/// Reads single orders of an open file.
+/// Reads individual orders from an open archive file.
 pub(super) struct OrderReader<'a> {
     store: &'a ArchiveFileStore,
     id: ArchiveFileId,
@@ -44,7 +44,7 @@ pub(super) struct OrderReader<'a> {
 }
 
 impl ArchiveFileStore {
-    /// Returns a store that knows no files yet.
+    /// Returns an empty store. Call [`ArchiveFileStore::load`] to find the files that are already on disk.
     pub(super) fn new(disk: Arc<dyn Disk>, data_dir: &Path, shard: ShardId) -> ArchiveFileStore {
         let dir = data_dir.join(ARCHIVE_DIR).join(shard.0.to_string());
         ArchiveFileStore {
@@ -56,7 +56,7 @@ impl ArchiveFileStore {
         }
     }
 
-    /// Finds the files of earlier runs.
+    /// Registers the files that are already on disk, and deletes any partly written file.
     pub(super) fn load(&self) -> io::Result<()> {
         let names = match self.disk.list(&self.dir) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -67,7 +67,7 @@ impl ArchiveFileStore {
         }
         let ids = names.iter().filter_map(|name| format::parse_file_name(name));
         *lock(&self.files) = ids.map(|id| (id, StoredFile::default())).collect();
-        // The previous process may have exited between a rename and its sync.
+        // Sync the directory, because the previous process may have exited before it synced a rename.
         self.disk.sync_dir(&self.dir)
     }
 
@@ -108,7 +108,8 @@ impl ArchiveFileStore {
             file.write_at(0, bytes)?;
             file.sync()?;
             self.disk.rename(&temp_path, &self.path(id))?;
-            // If the sync fails, the file must not count as stored, but must still be deleted when obsolete.
+            // Register the file as damaged until the directory is synced. If the sync fails, the file then
+            // does not count as intact, but is still deleted once it is obsolete.
             self.insert(id, StoredFile { bytes: Some(bytes.len() as u64), is_damaged: true });
             self.disk.sync_dir(&self.dir)?;
             self.insert(id, StoredFile { bytes: Some(bytes.len() as u64), is_damaged: false });
@@ -176,7 +177,7 @@ impl ArchiveFileStore {
         self.is_changed.store(true, Ordering::Release);
     }
 
-    /// Marks the file as damaged if `read` failed, so that it is fetched again.
+    /// Marks the file as damaged if `read` is an error, so that a good copy is fetched from another node.
     fn mark_damaged_on_error<T>(&self, id: ArchiveFileId, read: io::Result<T>) -> io::Result<T> {
         read.map_err(|error| {
             let error = self.with_error_context("read", id, &error);
@@ -199,12 +200,12 @@ impl ArchiveFileStore {
 }
 
 impl OrderReader<'_> {
-    /// Returns whether the position has a record.
+    /// Returns whether the file stores an order at index `position`.
     pub(super) fn has_record(&self, position: u16) -> bool {
         self.record_ranges.get(usize::from(position)).is_some_and(|record| !record.is_empty())
     }
 
-    /// Reads the order at a position that has a record.
+    /// Reads the order at index `position`, for which [`OrderReader::has_record`] must be true.
     pub(super) fn read(&self, position: u16) -> io::Result<ArchivedOrder> {
         let bytes = read_range(&*self.handle, self.record_ranges[usize::from(position)].clone());
         self.store.mark_damaged_on_error(self.id, bytes.and_then(|bytes| format::decode_record(&bytes)))

@@ -103,8 +103,8 @@ fn every_changed_bit_and_truncation_is_detected() {
     }
 }
 
-/// Corrupts one byte of a table or record and recomputes the checksum, so that the corrupt data reaches the
-/// decoder.
+/// Corrupts one byte of an archive file's leading table, or of an order record. Recomputes the checksum so
+/// that the corrupt data reaches the decoder.
 #[test]
 fn random_tables_and_records_do_not_panic() {
     let Fixture { orders, bytes, .. } = Fixture::new();

@@ -1,4 +1,5 @@
-//! Periodically compares state hashes with peers and exits if this node has diverged.
+//! Periodically compares the hash of each shard's state with the other replicas' hashes. Exits the process if
+//! this node's state has diverged from a quorum's.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +22,7 @@ use crate::replica::Replica;
 use crate::replicas::Replicas;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Timeout for a peer's hashes. A slower peer is skipped until the next check.
+/// Timeout for fetching a peer's hashes. A peer that misses it is skipped until the next check.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(800);
 /// Interval between repeated log messages about an ongoing mismatch.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
@@ -29,7 +30,7 @@ const LOG_INTERVAL: Duration = Duration::from_secs(60);
 const HASHES_PER_REQUEST_MAX: usize = 64;
 
 /// Checks every shard until `stop` is cancelled, with one small call per shard and peer each second. Before a
-/// diverged node exits, it writes `marker`, which prevents it from starting again.
+/// diverged node exits, it writes the `marker` file. That file prevents the node from starting again.
 pub(crate) async fn run(
     replicas: Replicas,
     peers: PeerPool,
@@ -52,7 +53,8 @@ async fn run_comparison_loop(replica: Arc<Replica>, peers: &PeerPool, marker: &D
     }
 }
 
-/// Compares one shard with its connected members. Returns `None` if they share too few hashes for a result.
+/// Compares this replica's hashes with those of the shard's other connected replicas. Returns `None` if too
+/// few replicas have a hash for the same log index.
 async fn compare_with_peers(replica: &Replica, peers: &PeerPool) -> Option<HashComparison> {
     let (own_id, members, mut peer_ids) =
         (*replica.raft.node_id(), replica.membership.get(), peers.connected_nodes());

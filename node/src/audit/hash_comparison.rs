@@ -50,9 +50,9 @@ impl fmt::Display for HashComparison {
 
 /// Compares the hashes of `node` with its peers' at each index in `own_samples`.
 ///
-/// Returns the newest index at which `node` differs from a quorum, because divergence is permanent. If there
-/// is no such index, returns the newest index at which a quorum agrees or any hashes differ. Returns `None`
-/// if no index qualifies.
+/// Returns the comparison at the newest index where `node` differs from a quorum. Such a difference outranks
+/// any later match, because divergence is permanent. Failing that, returns the comparison at the newest index
+/// where a quorum agrees or any hashes differ. Returns `None` if no index qualifies.
 pub(crate) fn compare(
     node: NodeId,
     voters: &BTreeSet<NodeId>,

@@ -1,7 +1,7 @@
 //! Exits if this node's log is missing entries that it acknowledged.
 //!
-//! This happens when the data directory is an older copy or part of the log was lost undetected. The leader
-//! would otherwise keep counting the node towards a quorum for those entries.
+//! Entries can be missing if the data directory is an older copy, or if part of the log was lost undetected.
+//! If the node kept running, the leader would keep counting it towards a quorum for those entries.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,7 +43,7 @@ impl LogLoss {
 }
 
 /// Checks every shard led by another node until `stop` is cancelled, with one small call per shard each
-/// second. Before exiting, writes `marker`, which prevents the node from starting again.
+/// second. If entries are missing, writes `marker` to prevent the node from starting again, and exits.
 pub(crate) async fn run(
     replicas: Replicas,
     peers: PeerPool,
@@ -66,8 +66,8 @@ async fn run_check_loop(replica: Arc<Replica>, peers: &PeerPool, marker: &Diverg
     }
 }
 
-/// Compares the leader's match index for this node with the local log. Reads the Raft state directly, because
-/// the metrics may lag.
+/// Compares the local log with the highest index that the leader recorded as acknowledged by this node. Reads
+/// the local Raft state directly, because openraft's metrics may lag behind it.
 async fn check_against_leader(replica: &Replica, peers: &PeerPool) -> Option<LogLoss> {
     let leader = (*replica.leader.borrow()).filter(|leader| leader != replica.raft.node_id())?;
     let deadline = Instant::now() + REQUEST_TIMEOUT;

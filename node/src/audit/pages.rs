@@ -1,6 +1,6 @@
-//! Paginates audit results (one recount of stock and payments per product) that do not fit in one peer frame.
-//! The replica caches the full result while a peer fetches the pages, so the audit runs once and all pages
-//! reflect the same state.
+//! Paginates audit results that do not fit in one frame of the node-to-node protocol. An audit recounts the
+//! stock and payments of each product. The replica caches the full result while a peer fetches the pages, so
+//! the audit runs once and all pages reflect the same state.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -10,14 +10,14 @@ use engine::limits::PRODUCTS_PER_SHARD;
 use engine::snapshot::ProductAudit;
 use tokio::time::{Duration, Instant};
 
-/// Maximum rows per response, where a row is a unit for estimating the encoded size. A product counts as one
-/// row, plus one row for each currency that it has payments in, plus one row for every two lanes (shards that
-/// share its stock). At up to 230 bytes per row, a page fills a third of the largest frame.
+/// Maximum size of a page, estimated in rows of up to 230 bytes. A full page fills a third of the largest
+/// frame. A product counts as one row, plus one for each currency of its payments, plus one for every two
+/// shards that share its stock.
 const ROWS_PER_PAGE: usize = 12_288;
 /// Maximum cached audits per replica: one per requesting peer, plus a few audits that a peer stopped reading.
 /// The oldest is evicted first.
 const CACHED_AUDITS_MAX: usize = 4;
-/// Lifetime of a cached audit. Longer than a peer's deadline for reading it.
+/// Lifetime of a cached audit. It is longer than the time that a peer allows for fetching all pages.
 const CACHE_TTL: Duration = Duration::from_secs(30);
 
 /// Marks a response as the first page of an audit and identifies the remaining pages.
@@ -102,8 +102,8 @@ impl AuditPageCache {
     }
 }
 
-/// Returns how many of `products` fit in one page, at least one. A single product cannot overflow a frame,
-/// because the number of currencies is bounded.
+/// Returns how many of `products` fit in one page. A page always takes the first product. One product cannot
+/// overflow a frame, because the number of currencies is bounded.
 fn page_len(products: &[ProductAudit]) -> usize {
     let rows = products.iter().scan(0, |rows, product| {
         let lanes = product.lane.0.as_ref().map_or(0, |lane| lane.links.len());

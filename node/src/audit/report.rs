@@ -1,4 +1,5 @@
-//! Replica status reports, with an optional audit that recounts stock and payments from the records.
+//! Replica status reports. A report can include an audit, which recounts stock and payments from the stored
+//! reservations and orders.
 
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use crate::audit::pages::AuditContinuation;
 use crate::replica::Replica;
 use crate::{Node, call};
 
-/// Timeout for a peer's status report if it includes an audit (a recount of stock and payments).
+/// Timeout for a peer's status report if the report includes an audit.
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for a report without an audit. It is well below a client's timeout, so that the client sees a hung
 /// peer as unreachable instead of timing out.
@@ -57,7 +58,7 @@ pub struct AuditResult {
     /// Whether the recomputed state hash matches the incrementally maintained one.
     pub hash_matches: bool,
     pub products: Vec<ProductAudit>,
-    /// Mismatches between orders and charges, and the payments that need an operator's attention.
+    /// Mismatches between orders and their payments, and the payments that need an operator's attention.
     pub payments: PaymentAudit,
 }
 
@@ -71,7 +72,7 @@ pub(crate) struct ReportResponse {
 }
 
 impl Node {
-    /// Collects a status report from each reachable replica of `shard`, optionally with an audit of its state.
+    /// Collects a status report from each reachable replica of `shard`, optionally with an audit.
     pub async fn replica_reports(
         &self,
         shard: ShardId,

@@ -1,7 +1,8 @@
-//! Takes a cut: snapshots of several shards that agree on the stock moved between them (ADR 15).
+//! Takes a consistent cut for a backup: snapshots of several shards that agree on the stock transferred
+//! between those shards.
 //!
-//! A product's stock can be split into lanes, one per shard. A cut pauses the transfers between lanes, and
-//! meanwhile takes a snapshot (a capture) of every shard that has a lane.
+//! A product's stock can be split over several shards, and each share is called a lane. Transfers between
+//! lanes are paused while every shard that has a lane is snapshotted. See ADR 15.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -22,7 +23,7 @@ use crate::remote_reads::ExportRequest;
 /// [`LANE_PAUSE_MAX`].
 const END_CUT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Names the snapshots that one node captured for one cut.
+/// Identifies the snapshots that one node took for one cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CutSnapshotId {
     pub(super) node: NodeId,
@@ -44,11 +45,12 @@ impl fmt::Display for CutSnapshotId {
 }
 
 impl Node {
-    /// Makes the leader of each shard with a lane capture that shard, for [`Node::download_cut_snapshot`]. The
-    /// captures include every write acknowledged before the call.
+    /// Makes the leader of each shard with a lane take a snapshot, which [`Node::download_cut_snapshot`] can
+    /// then fetch. The snapshots include every write acknowledged before the call.
     ///
-    /// A command that an earlier leader proposed, or a product that this node has not cached yet, can still
-    /// make the cut inconsistent. The caller must check it with [`engine::lanes::check_consistent_cut`].
+    /// The pause can miss a transfer that an earlier leader proposed, or a product that is not yet in this
+    /// node's product cache. The caller must therefore check the cut with
+    /// [`engine::lanes::check_consistent_cut`].
     pub async fn take_consistent_cut(&self) -> Result<BTreeMap<ShardId, CutSnapshotId>, BackupSnapshotError> {
         let id = new_export_id();
         let mut snapshot_ids = BTreeMap::new();
@@ -60,8 +62,8 @@ impl Node {
                     .insert(shard, CutSnapshotId { node: leader.ok_or(BackupSnapshotError::NoQuorum)?, id });
             }
         }
-        // The leader of a product's first lane sends all commands between its lanes, and is one of these
-        // nodes.
+        // Pausing these leaders is enough: all commands between a product's lanes are sent by the node that
+        // leads the shard of the product's first lane.
         let leaders: BTreeSet<NodeId> = snapshot_ids.values().map(|snapshot_id| snapshot_id.node).collect();
         let send = |node, shard, request, deadline| {
             let client = self.export_client(node);

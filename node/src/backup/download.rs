@@ -20,7 +20,7 @@ use crate::remote_reads::{ExportRequest, RemoteRead};
 const CHUNK_BYTES: usize = 1 << 20;
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A snapshot file as a stream. The receiver verifies its checksums.
+/// A snapshot file as a stream. The code that reads the stream must verify the file's checksums.
 pub struct SnapshotDownload {
     /// The last log index that the snapshot includes.
     pub index: u64,
@@ -29,8 +29,8 @@ pub struct SnapshotDownload {
 }
 
 impl Node {
-    /// Like [`Node::snapshot`], but returns a stream, and also works for a shard that this node does not
-    /// serve.
+    /// Like [`Node::take_backup_snapshot`], but returns a stream, and also works for a shard that this node
+    /// does not serve.
     pub async fn download_snapshot(
         &self,
         shard: ShardId,
@@ -48,8 +48,8 @@ impl Node {
         Ok(download_in_chunks(index, size_bytes, move |offset| read_chunk(file.clone(), offset)))
     }
 
-    /// Streams a capture: the snapshot of `shard` that [`Node::take_consistent_cut`] took together with those of other
-    /// shards.
+    /// Streams the snapshot of `shard` from a consistent cut: a set of snapshots of several shards that
+    /// [`Node::take_consistent_cut`] took together.
     pub async fn download_cut_snapshot(
         &self,
         shard: ShardId,
@@ -82,7 +82,7 @@ impl Node {
     }
 }
 
-/// Calls `read` with consecutive offsets until it has returned `size_bytes`.
+/// Builds a download whose stream calls `read` at consecutive offsets until `size_bytes` bytes are read.
 fn download_in_chunks<F: Future<Output = io::Result<Bytes>> + Send + 'static>(
     index: u64,
     size_bytes: u64,

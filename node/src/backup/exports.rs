@@ -1,8 +1,8 @@
-//! What a node keeps for backups in progress: pauses of lane commands, and snapshots that are being
-//! downloaded.
+//! Keeps a node's state for backups in progress, and serves their snapshot downloads.
 //!
-//! A lane is one shard's share of a product's stock. A cut is a consistent set of snapshots of the shards
-//! with lanes, taken while commands between lanes are paused. Each of those snapshots is called a capture.
+//! A product's stock can be split across shards, and each shard's share is called a lane. A backup pauses the
+//! commands that act across lanes while it snapshots those shards, so that the snapshots agree with each
+//! other. That set of snapshots is called a cut.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -29,10 +29,11 @@ use crate::shard::state_machine;
 
 /// Maximum time for which one cut pauses lane commands, even if the node that started the cut fails.
 pub(super) const LANE_PAUSE_MAX: Duration = Duration::from_secs(2);
-/// How long a capture is kept until its download starts. The cut's other shards may be downloaded first.
+/// How long a snapshot of a cut is kept until its download starts. The time is long because the cut's other
+/// snapshots may be downloaded first.
 const CUT_SNAPSHOT_TTL: Duration = Duration::from_secs(3_600);
-/// How long a snapshot is kept after the last request for it. It exceeds the time that a download waits for
-/// the file to be written.
+/// How long a snapshot is kept after the last request for it. This is longer than a download waits for the
+/// file to be written, so the snapshot cannot expire during that wait.
 const IDLE_TTL: Duration = Duration::from_secs(180);
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum snapshots kept per shard, because each may occupy a file on disk.
@@ -70,7 +71,7 @@ struct ExportState {
 
 pub(crate) struct SnapshotExports {
     state: Mutex<ExportState>,
-    /// Has one permit, so that captures are written one at a time.
+    /// Has one permit, so that snapshot files are written one at a time.
     write_permit: Arc<Semaphore>,
 }
 
@@ -85,7 +86,8 @@ impl SnapshotExports {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Drops what abandoned backups left behind. Never returns.
+    /// Periodically removes the finished pauses and expired snapshots that backups leave behind. Never
+    /// returns.
     pub(crate) async fn run_expiry_loop(&self) {
         loop {
             sleep(EXPIRY_INTERVAL).await;
@@ -95,7 +97,7 @@ impl SnapshotExports {
         }
     }
 
-    /// Keeps `file` readable for a download, also after a newer snapshot replaces it.
+    /// Keeps `file` readable for a download, even after a newer snapshot replaces it.
     pub(crate) fn open_file(&self, node: NodeId, shard: ShardId, file: SnapshotFile) -> SnapshotHandle {
         let opened = SnapshotHandle::new(node, new_export_id(), &file);
         self.retain_snapshot(shard, opened.id, ready(Ok(file)).boxed().shared(), IDLE_TTL);
@@ -189,8 +191,8 @@ pub(super) fn new_export_id() -> u64 {
     uuid::Uuid::new_v4().as_u64_pair().1
 }
 
-/// Returns a copy-on-write view of a shard that this node leads. It has every write acknowledged before the
-/// call.
+/// Returns a copy-on-write view of a shard that this node leads. The view includes every write acknowledged
+/// before the call.
 async fn snapshot_as_leader(
     node: &Node,
     shard: ShardId,
@@ -199,14 +201,14 @@ async fn snapshot_as_leader(
     let replica = node.replicas.get_serving(shard).ok_or(Refusal::UnknownShard)?;
     let term = || replica.leader_info.borrow().as_ref().map(|info| info.leader_term);
     let term_before = term();
-    // The query confirms the leadership with a quorum.
+    // The result of this query is unused. Running it confirms with a quorum that this node is the leader.
     node.newest_event_sequence(shard, deadline).await.map_err(Refusal::failed)?;
     if term_before.is_none() || term() != term_before {
         return Err(Refusal::failed("this node no longer leads the shard"));
     }
     let captured = replica.inbox.inspect(|core| (core.applied(), core.engine().snapshot())).await;
     let (last_log_id, state) = captured.ok_or(Refusal::Stopping)?;
-    // The snapshot needs no membership, because restoring a backup replaces it.
+    // The snapshot needs no Raft membership, because restoring a backup sets a new membership.
     Ok((SnapshotMeta { last_log_id, ..SnapshotMeta::default() }, state))
 }
 

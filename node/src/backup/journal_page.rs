@@ -1,5 +1,5 @@
-//! The unit in which a backup downloads a shard's journal (its stored events). Pages are only a transfer
-//! format, and are not stored.
+//! The format in which a backup downloads a shard's event journal, one page at a time. Pages exist only
+//! during the transfer and are not stored.
 
 use std::io;
 
@@ -9,9 +9,9 @@ use engine::{EventBlock, codec};
 /// About 1 MiB of consecutive events, or a range of events that are no longer retained.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct JournalPage {
-    /// The sequence number at which the page ends.
+    /// The sequence number of the last event that the page covers.
     pub last_sequence: u64,
-    /// The sequence number up to which every webhook and sink has acknowledged the events by now.
+    /// The sequence number up to which all event consumers, such as webhooks, have acknowledged the events.
     pub acknowledged_sequence: u64,
     /// Empty if the events up to `last_sequence` are no longer retained.
     pub blocks: Vec<EventBlock>,
@@ -25,10 +25,10 @@ impl JournalPage {
         bytes
     }
 
-    /// Decodes the page that starts after the event `after`.
+    /// Decodes a page whose first event must directly follow the sequence number `after`.
     ///
     /// # Errors
-    /// Fails if the page is damaged, starts elsewhere, or ends after the event `through`.
+    /// Fails if the page is damaged, starts elsewhere, or extends past the sequence number `through`.
     pub fn from_bytes(bytes: &[u8], after: u64, through: u64) -> io::Result<JournalPage> {
         let invalid = |reason: &str| io::Error::new(io::ErrorKind::InvalidData, reason);
         let body = bytes.split_last_chunk().filter(|(body, crc)| crc32c::crc32c(body).to_le_bytes() == **crc);

@@ -1,4 +1,4 @@
-//! Calls to the replicas of a shard on other nodes.
+//! Sends RPCs to a shard's replicas on other nodes, and answers other nodes' RPCs about shard membership.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -34,12 +34,12 @@ impl ClusterView {
         }
     }
 
-    /// Returns the membership of `shard` from its leader, after a leadership check that starts after this
-    /// call. Returns `None` if no leader confirms it or a change is uncommitted.
+    /// Asks the leader of `shard` for the current membership. The leader first confirms with a quorum that it
+    /// still leads. Returns `None` if no leader confirms that, or if a membership change is uncommitted.
     pub(crate) async fn confirmed_members(&self, shard: ShardId) -> Option<Members> {
         self.0.replicas.slot(shard)?;
-        // Use the leader that peers report, not `Slot::leader`: a removed replica no longer hears from any
-        // leader, so its own information is stale.
+        // Use the leader that other nodes report, not the local `ReplicaSlot::leader`. If this node's replica
+        // was removed from the shard, it no longer hears from any leader, so its information is stale.
         let leader = self.merged_view().shard(shard).leader?.node;
         if leader == self.0.config.node {
             return self.confirm_as_leader(shard).await;
@@ -52,7 +52,8 @@ impl ClusterView {
 
     async fn confirm_as_leader(&self, shard: ShardId) -> Option<Members> {
         let replica = self.0.replicas.get(shard)?;
-        // A ready leader has applied an entry of its own term, so it has every committed membership.
+        // `leader_info` is set only after this leader has applied an entry of its own term. By then it knows
+        // every committed membership change.
         let leader_term = replica.leader_info.borrow().as_ref()?.leader_term;
         if !replica.leadership_check.confirm(leader_term).await {
             return None;
@@ -65,8 +66,8 @@ impl ClusterView {
         members.await.ok()?
     }
 
-    /// Calls a serving replica of `shard` on another node, and tries the other voters if that fails. The call
-    /// must be safe to repeat. Successive calls go to the same voter for as long as it responds.
+    /// Calls a voter of `shard` on another node, and tries the other voters if that fails. The call must be
+    /// safe to repeat. Successive calls go to the same voter for as long as it responds.
     ///
     /// # Errors
     /// Fails at `deadline`. Fails earlier if a replica rejects the call permanently and no other voter
@@ -94,7 +95,7 @@ impl ClusterView {
                 may_have_executed |= error.is_outcome_unknown();
                 is_rejected |= is_permanent_rejection(&error);
                 if Instant::now() >= deadline {
-                    // The next call must not spend all of its time on the same node.
+                    // This voter used up the remaining time, so start the next call with another voter.
                     preferred_voter.store(voters[(index + 1) % voters.len()], Ordering::Relaxed);
                     break;
                 }

@@ -17,7 +17,7 @@ use crate::shard::request::LeaderTerm;
 /// addresses.
 const REPORTS_PER_UPDATE_MAX: usize = 512;
 
-/// One replica's view of its group.
+/// One replica's view of its Raft group.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct RaftGroupReport {
     pub(crate) shard: ShardId,
@@ -27,7 +27,6 @@ pub(crate) struct RaftGroupReport {
     pub(crate) is_leader: bool,
     /// The newest membership in the replica's log, which may be uncommitted.
     pub(crate) members: Members,
-    /// The version of the state machine rules that the shard runs.
     pub(crate) active_state_machine_version: u16,
 }
 

@@ -1,7 +1,4 @@
-//! Merges the reports of all nodes into one view of the cluster.
-//!
-//! The layout is the cluster's stored list of nodes and preferred leaders. A cluster has no layout until its
-//! first change. "Founding" refers to the initial bootstrap of the cluster.
+//! Merges what each node reports about shard leaders and Raft memberships into one view of the cluster.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,7 +17,7 @@ use crate::{Config, Role};
 pub(super) struct ShardView {
     /// The leader of the highest term. It may have failed since.
     pub(super) leader: Option<LeaderTerm>,
-    /// Empty until the first report.
+    /// The shard's Raft membership. It is empty until a node reports on the shard.
     pub(super) members: Members,
     /// The highest state machine version that a replica has reported as active.
     pub(super) active_state_machine_version: u16,
@@ -28,13 +25,15 @@ pub(super) struct ShardView {
 
 pub(super) struct MergedView {
     shards: Vec<ShardView>,
+    /// The cluster's stored list of nodes and preferred leaders. It is `None` until the cluster's first
+    /// reconfiguration.
     pub(super) layout: Option<Arc<ClusterLayout>>,
-    /// Each shard's preferred leader, used if there is no layout. Computed on demand, and cleared when
-    /// members change.
+    /// Each shard's preferred leader, used if `layout` is `None`. Computed on demand, and cleared when a
+    /// shard's membership changes.
     balanced_leaders: Vec<NodeId>,
-    /// Configured nodes to which the founding placement assigns no replica.
+    /// Configured nodes that get no replica when the cluster is first bootstrapped.
     initial_nodes_without_replicas: BTreeSet<NodeId>,
-    /// Whether a member of the cluster has this node in its configuration.
+    /// Whether a peer that belongs to the cluster has listed this node in the peer's own configuration.
     pub(super) is_configured_by_member: bool,
 }
 
@@ -61,8 +60,8 @@ impl MergedView {
         &self.shards[usize::from(shard.0)]
     }
 
-    /// Returns the nodes of the layout. Without a layout, returns the configured nodes that were given no
-    /// replica, because they appear in no Raft membership.
+    /// Returns the nodes that `layout` lists. If there is no layout, returns only the configured nodes that
+    /// have no replica, because the Raft memberships list all the others.
     pub(super) fn nodes(&self) -> BTreeSet<NodeId> {
         match &self.layout {
             Some(layout) => layout.nodes.keys().copied().collect(),
@@ -91,14 +90,15 @@ impl MergedView {
     }
 
     /// Returns the node that should lead `shard`. All nodes must agree, or they would pass the leadership
-    /// back and forth. The result therefore does not depend on the configuration, which may differ between
-    /// them.
+    /// back and forth. The result therefore does not depend on the configuration file, which may differ
+    /// between nodes.
     pub(super) fn preferred_leader(&mut self, shard: ShardId) -> Option<NodeId> {
         let index = usize::from(shard.0);
         if let Some(layout) = &self.layout {
             return layout.preferred_leaders.get(index).copied();
         }
-        // Other members may run a release that knows only round-robin order.
+        // While the shard is on the initial state machine version, other nodes may run an old release. That
+        // release assigns leaders round-robin, so do the same.
         if self.shard(shard).active_state_machine_version <= INITIAL_STATE_MACHINE_VERSION {
             let voters = self.shard(shard).members.target_voters();
             return voters.iter().nth(index.checked_rem(voters.len())?).copied();
@@ -115,8 +115,8 @@ impl MergedView {
     /// Merges the reports of the peer `from`, and returns the shards whose members changed.
     ///
     /// A configured peer may hold the data of another cluster of the same name, whose terms and indexes mean
-    /// nothing here. Unless [`MergedView::lists_node`] is true for the peer, its reports are therefore accepted only for
-    /// shards whose membership is still unknown.
+    /// nothing here. If [`MergedView::lists_node`] is false for the peer, its reports are therefore accepted
+    /// only for shards whose membership is still unknown.
     pub(super) fn merge_from_peer(&mut self, from: NodeId, reports: &[RaftGroupReport]) -> Vec<ShardId> {
         let mut changed = Vec::new();
         for only_unknown in [true, false] {
@@ -158,7 +158,6 @@ mod tests {
 
     const SHARD: ShardId = ShardId(0);
 
-    /// Returns a view of two shards.
     fn two_shard_view() -> MergedView {
         MergedView {
             shards: vec![ShardView::default(); 2],

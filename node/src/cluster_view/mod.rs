@@ -1,10 +1,10 @@
-//! The cluster directory: tracks the leader and the members of every shard, including the shards that this
-//! node has no replica of. It also distributes the layout (the cluster's nodes and any change in progress).
+//! Tracks the leader and the members of every shard, including the shards that this node has no replica of.
+//! Also distributes the cluster layout: the list of nodes and any change to that list that is in progress.
 //!
 //! Each node reports the state of its own Raft groups ([`feed`]) and long-polls the reports of all other
 //! nodes ([`sync`]). A node without a replica therefore learns of a new leader one message later than the
-//! shard's members do. The merged result ([`merged_view`]) is only a routing hint: the node that receives a request
-//! checks that it is the leader.
+//! shard's members do. The merged result ([`merged_view`]) is only a routing hint: the node that receives a
+//! request checks that it is the leader.
 
 mod calls;
 pub(crate) mod feed;
@@ -108,12 +108,12 @@ impl ClusterView {
         !self.members(shard).contains(own_id) || (reported.log_index.is_some() && !reported.contains(own_id))
     }
 
-    /// Returns whether the group of `shard` is known to exist on any node.
+    /// Returns whether the Raft group of `shard` is known to exist on any node.
     pub(crate) fn is_group_known(&self, shard: ShardId) -> bool {
         self.0.stored_at_startup.existing_shards.contains(&shard.0) || self.members(shard).log_index.is_some()
     }
 
-    /// Returns all nodes of the cluster, including gateways.
+    /// Returns all nodes of the cluster, including gateway nodes, which hold no replicas.
     pub(crate) fn nodes(&self) -> BTreeSet<NodeId> {
         let mut nodes = self.merged_view().nodes();
         for slot in self.0.replicas.slots() {
@@ -162,8 +162,8 @@ impl ClusterView {
         self.0.merged_view.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Copies the shard's reported leader, members and state machine version to its slot (the node's per-shard
-    /// handles). Does nothing while the local replica serves, because the replica then updates the slot.
+    /// Copies the shard's reported leader, members and state machine version to `slot`, which requests use
+    /// for routing. Does nothing while the local replica serves, because the replica then updates the slot.
     fn update_slot(&self, slot: &ReplicaSlot) {
         if slot.is_serving() {
             return;
@@ -201,7 +201,8 @@ impl ClusterView {
         }
     }
 
-    /// Connects to the nodes in `addresses`. A configured address takes precedence, so that a node can move.
+    /// Connects to the nodes in `addresses`. An address in the configuration takes precedence, so that an
+    /// operator can move a node to a new address.
     fn connect(&self, addresses: &BTreeMap<NodeId, String>) {
         let Inner { config, peers, registry, .. } = &*self.0;
         let retired = registry.retired_nodes();

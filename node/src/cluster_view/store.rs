@@ -1,6 +1,6 @@
-//! The part of the cluster directory (this node's knowledge of nodes and shards) that survives a restart.
-//! With it, a node with an outdated configuration still finds the cluster, and never bootstraps a Raft group
-//! a second time.
+//! Saves what this node knows about the cluster's nodes and shards in a file. After a restart, the file lets
+//! a node with an outdated configuration find the cluster, and prevents the node from bootstrapping a shard's
+//! Raft group a second time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -29,7 +29,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(10);
 pub(crate) struct StoredClusterView {
     /// Peer address of each other node.
     pub(super) addresses: BTreeMap<NodeId, String>,
-    /// Shards whose groups exist.
+    /// Shards whose Raft groups have been bootstrapped.
     pub(super) existing_shards: BTreeSet<u16>,
     pub(super) layout: Option<ClusterLayout>,
 }
@@ -60,7 +60,7 @@ impl ClusterViewStore {
     }
 }
 
-/// Records in a new data directory that the groups of all `shards` exist. Blocks the thread.
+/// Records in a new data directory that every shard's Raft group already exists. Blocks the thread.
 pub(crate) fn mark_all_shards_existing(disk: Arc<dyn Disk>, data_dir: &Path, shards: u16) -> io::Result<()> {
     let ClusterViewStore { disk, file } = ClusterViewStore::new(disk, data_dir);
     file.write(
@@ -71,7 +71,7 @@ pub(crate) fn mark_all_shards_existing(disk: Arc<dyn Disk>, data_dir: &Path, sha
 }
 
 impl ClusterView {
-    /// Rewrites the file whenever its content changes.
+    /// Rewrites the file whenever the stored part of the view changes.
     pub(super) async fn persist_changes(&self) {
         let mut changes = self.watch();
         let mut written = self.0.stored_at_startup.clone();
@@ -97,7 +97,7 @@ impl ClusterView {
         if layout.is_none() && existing.iter().all(|&shard| self.members(shard).contains(own_id)) {
             return None;
         }
-        // Just after a restart, the peers have not confirmed the stored addresses yet.
+        // Start from the stored addresses, because just after a restart the peers have not confirmed theirs.
         let mut addresses = self.0.stored_at_startup.addresses.clone();
         addresses
             .extend(self.nodes().into_iter().filter_map(|node| Some((node, self.0.peers.address(node)?))));
@@ -114,8 +114,8 @@ mod tests {
 
     use super::*;
 
-    /// A file in format 1, which later releases must be able to read. It has no layout, because the samples
-    /// of the peer protocol already test that encoding.
+    /// A file in format 1, which later releases must be able to read. Its `layout` is `None`, because the
+    /// peer protocol's tests already cover the encoding of `ClusterLayout`.
     const FORMAT_1: &[u8] = b"FLASHDIR\xc4\x7a\x75\x8a\x01\x01\xfb\x2c\x01\x03\x63\x3a\x31\x02\x00\x01\x00";
 
     #[tokio::test]

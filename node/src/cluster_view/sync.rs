@@ -1,5 +1,5 @@
-//! The cluster directory's background task: reports the local Raft groups and long-polls the reports of the
-//! other nodes.
+//! The background task that keeps the [`ClusterView`] current. It reports the leader and members of each
+//! local Raft group, and long-polls the other nodes for their reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,14 +28,14 @@ const POLL_PAUSE: Duration = Duration::from_millis(5);
 const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
 /// Pause after an update from a node that is not known to belong to the cluster.
 const UNLISTED_NODE_PAUSE: Duration = Duration::from_millis(500);
-/// Pause after polling a node whose release has no directory.
+/// Pause after polling a node that runs an older release and does not support the poll.
 const OLD_RELEASE_PAUSE: Duration = Duration::from_secs(5);
 /// Interval between checks of a shard's state machine version. The checks stop once the shard runs
 /// the newest version that this node supports.
 const VERSION_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl ClusterView {
-    /// Keeps the directory current until `stop` is cancelled. The stored replicas must be open.
+    /// Keeps the view current until `stop` is cancelled. The node must have opened its replicas first.
     pub(crate) async fn run(self, stop: CancellationToken) {
         let work = async {
             // Report the local groups first, because their memberships determine which peers' reports are
@@ -90,8 +90,8 @@ impl ClusterView {
         self.0.feed.send_if_modified(|feed| feed.push(report));
     }
 
-    /// Connects to new members, notifies watchers and updates the shards' slots after `reports` were merged.
-    /// `changed` lists the shards whose members changed.
+    /// Acts on `reports` after they were merged into the view: connects to new members, notifies watchers and
+    /// updates each shard's routing state. `changed` lists the shards whose members changed.
     fn publish(&self, reports: &[RaftGroupReport], changed: &[ShardId]) {
         if !changed.is_empty() {
             let mut addresses = BTreeMap::new();
@@ -109,8 +109,8 @@ impl ClusterView {
         slots.for_each(|slot| self.update_slot(slot));
     }
 
-    /// Updates a shard's slot (the node's per-shard handles) from the peers' reports when its local replica
-    /// stops serving. Never returns.
+    /// Updates a shard's routing state (its slot) from the peers' reports when its local replica stops
+    /// serving. Never returns.
     async fn update_slots_on_replica_changes(&self) {
         let mut changes = self.0.replicas.watch();
         while changes.changed().await.is_ok() {
@@ -118,7 +118,7 @@ impl ClusterView {
         }
     }
 
-    /// Polls every node that is in the configuration, in the stored addresses, or known to be in the cluster.
+    /// Polls every node that is configured, was saved to disk by an earlier run, or is a known member.
     async fn poll_all_peers(&self) {
         let mut changes = self.watch();
         let mut polled_nodes = BTreeSet::from([self.0.config.node]);
@@ -148,7 +148,7 @@ impl ClusterView {
         }
     }
 
-    /// Merges the updates of `node` until it is retired.
+    /// Merges the updates from `node` until that node is retired (removed from the cluster).
     async fn poll_until_retired(&self, node: NodeId) {
         let mut cursor = FeedCursor::default();
         while !self.0.registry.retired_nodes().contains(&node) {
@@ -171,7 +171,8 @@ impl ClusterView {
         let changed = self.merged_view().merge_from_peer(node, &update.reports);
         self.publish(&update.reports, &changed);
         if !self.merged_view().lists_node(node) {
-            // The cursor stays, so that these reports are merged if the node turns out to be a member.
+            // Do not advance the cursor, so that these reports are fetched again if the node turns out to be
+            // a member.
             return UNLISTED_NODE_PAUSE;
         }
         *cursor = update.cursor;

@@ -1,4 +1,4 @@
-//! Reads the next batch for a webhook or sink from the journal (a shard's stored events).
+//! Reads the next batch of a shard's stored events for delivery to a webhook, PostgreSQL or Kafka.
 
 use engine::{Event, ShardId, codec};
 
@@ -6,17 +6,18 @@ use super::destination::EventDestination;
 use crate::Node;
 use crate::journal::JournalReadError;
 
-/// The encoded size at which a batch ends. A hundred events with the largest metadata fit.
+/// A batch ends once its encoded events reach this size. A hundred events with maximum-size metadata fit.
 const BATCH_BYTES_MAX: usize = 4 << 20;
-/// Maximum events in the first read of a batch, and in later reads. The first read is smaller, because the
-/// events' size is not known yet.
+/// Maximum number of events in the first read for a batch. It is low because the size of the events is not
+/// known yet.
 const FIRST_READ_EVENTS_MAX: usize = 128;
+/// Maximum number of events in each later read.
 const READ_EVENTS_MAX: usize = 512;
 
-/// A run of consecutive events that follows a cursor in the journal.
+/// Consecutive events that follow the destination's cursor, its position in the shard's events.
 #[derive(Debug, Default)]
 pub(super) struct PendingEvents {
-    /// The number of dropped events between the cursor and `events`.
+    /// The number of events between the cursor and `events` that are no longer stored.
     pub(super) missed_count: u64,
     /// Consecutive events of all types.
     pub(super) events: Vec<Event>,
@@ -24,8 +25,8 @@ pub(super) struct PendingEvents {
     pub(super) wanted_count: usize,
 }
 
-/// Reads the events after `cursor` and up to `last`, until the destination has a full batch. The run has no
-/// events if the next one is not readable yet.
+/// Reads the events after sequence number `cursor` and up to `last`, until the destination has a full batch.
+/// The result has no events if the next event is not readable yet.
 pub(super) async fn read_next(
     node: &Node,
     shard: ShardId,
@@ -38,8 +39,8 @@ pub(super) async fn read_next(
     loop {
         let limit = match run.events.len() {
             0 => wanted_max.min(FIRST_READ_EVENTS_MAX),
-            // Doubling the read size skips unwanted events in few reads, and decodes at most twice as many
-            // events as needed.
+            // Read at least as many events as have been read so far, within the size limits. This doubling
+            // skips unwanted events in few reads, and decodes at most twice as many events as needed.
             count => {
                 let fitting_count = (BATCH_BYTES_MAX - bytes) / (bytes / count).max(1) + 1;
                 (wanted_max - run.wanted_count).max(count).min(fitting_count).min(READ_EVENTS_MAX)

@@ -1,4 +1,5 @@
-//! The identity of a webhook or sink, and its retry policy.
+//! Identifies the consumers that events are delivered to, and sets the timing of deliveries. A consumer is a
+//! webhook or a sink (a PostgreSQL database or Kafka cluster).
 
 use std::time::Duration;
 
@@ -32,15 +33,16 @@ pub struct Consumer {
     /// The name in the configuration.
     pub name: String,
     pub kind: ConsumerKind,
-    /// The host and port, for the log.
+    /// The destination's host and port, for log messages.
     pub host: Option<String>,
 }
 
 impl Consumer {
-    /// Returns the name of the consumer's cursor in the replicated state.
+    /// Returns the name under which a shard's replicated state stores this consumer's cursor (its position in
+    /// the shard's events).
     ///
     /// # Panics
-    /// Panics if the name is not one that the configuration accepts.
+    /// Panics if `self.name` would fail configuration validation.
     pub fn cursor_name(&self) -> ConsumerName {
         let name = format!("{}-{}", self.kind.config_section(), self.name);
         name.parse().expect("configuration validation accepts only valid consumer names")
@@ -55,7 +57,8 @@ pub struct DeliveryPolicy {
     pub backoff_max: Duration,
     /// Minimum interval between updates of the replicated cursor. Each update costs a Raft log entry.
     pub acknowledge_interval: Duration,
-    /// Idle time after which delivery checks the cursor that the destination itself stores, if any.
+    /// Some destinations store their own copy of the cursor. That copy is checked after delivery has been
+    /// idle for this long.
     pub verify_interval: Duration,
 }
 

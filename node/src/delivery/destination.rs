@@ -1,26 +1,27 @@
-//! The interface that webhooks and sinks implement.
+//! The interface for delivering a shard's events to an external system, such as a webhook or a database.
 
 use bincode::{Decode, Encode};
 use engine::{Event, ShardId};
 
-/// A consumer's replicated position in one shard.
+/// How far a destination has got in one shard's events. The position is part of the shard's replicated state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ConsumerPosition {
     /// The sequence number of the last event that was delivered.
     pub cursor: u64,
-    /// The number of replays: times that an operator has moved the cursor.
+    /// The number of times that an operator has moved the cursor to replay events.
     pub replay_count: u32,
 }
 
-/// Consecutive events of one shard, of all types.
+/// Consecutive events of one shard. They are not filtered by type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EventBatch {
     pub shard: ShardId,
-    /// The position before this batch and before any missed events.
+    /// The destination's position before this batch. Any missed events lie between this position and
+    /// `events`.
     pub start_position: ConsumerPosition,
-    /// The number of events before the first one that were dropped without being delivered.
+    /// The number of events directly before `events` that were dropped before they could be delivered.
     pub missed_count: u64,
-    /// Never empty.
+    /// The events to deliver. There is always at least one.
     pub events: Vec<Event>,
 }
 
@@ -33,15 +34,16 @@ pub enum DeliveryError {
     /// The destination did not respond. The same batch is retried.
     #[error("{0}")]
     Unreachable(String),
-    /// The destination stores its own cursor and cannot continue with this batch. Delivery calls `resume`
-    /// again.
+    /// The destination stores its own cursor, and that cursor does not match this batch. The caller then
+    /// calls [`EventDestination::resume`] again.
     #[error("the destination's cursor has moved")]
     CursorMoved,
 }
 
 /// A receiver of events. Calls for different shards run concurrently, and any call may be cancelled.
 pub trait EventDestination: Send + Sync + 'static {
-    /// Returns the maximum number of wanted events in a batch. A batch also ends at about 4 MiB.
+    /// Returns the maximum events per batch, counting only those that `wants` accepts. A batch also ends at
+    /// about 4 MiB.
     fn batch_events_max(&self) -> usize;
 
     /// Returns whether the destination needs `event`. Batches still contain the unwanted events, but a batch
@@ -62,8 +64,9 @@ pub trait EventDestination: Send + Sync + 'static {
         async move { Ok(position.cursor) }
     }
 
-    /// For a destination that stores its own cursor, checks that the cursor is still at `position`. It is
-    /// called while the shard is idle, when no delivery would reveal that the destination has lost data.
+    /// Checks that a destination that stores its own cursor is still at `position`. It is called while the
+    /// shard has no new events, because data loss at the destination would otherwise go unnoticed until the
+    /// next batch.
     fn verify_cursor(
         &self,
         _shard: ShardId,
@@ -75,9 +78,9 @@ pub trait EventDestination: Send + Sync + 'static {
     /// Delivers `batch` durably, or fails within a bounded time.
     fn deliver(&self, batch: &EventBatch) -> impl Future<Output = Result<(), DeliveryError>> + Send;
 
-    /// Reports that the `missed_count` events after `start_position` were dropped. It is called when no later event is
-    /// readable yet. Returns whether the cursor can advance past the dropped events. If not, the next batch
-    /// reports them.
+    /// Tells the destination that the given number of events after the given position were dropped. It is
+    /// called only if no later event is available to deliver yet. Returns whether the cursor may advance past
+    /// the dropped events. If it may not, the next batch reports them in its `missed_count`.
     fn report_missed(
         &self,
         _shard: ShardId,

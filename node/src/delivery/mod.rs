@@ -1,9 +1,9 @@
-//! Delivers each shard's events to webhooks and sinks: in order, and at least once.
+//! Delivers each shard's events in order and at least once to every consumer: a configured webhook,
+//! PostgreSQL database or Kafka cluster.
 //!
-//! A shard's leader reads the events from its journal (event files) and passes them to a [`EventDestination`]. A
-//! consumer is one configured webhook or sink (PostgreSQL or Kafka). Each consumer's cursor, the last event
-//! that it accepted, is replicated state. A new leader resumes from that cursor, so a failover can repeat
-//! events but never skips them.
+//! A shard's leader reads the events from disk and passes them to the consumer's [`EventDestination`]. The
+//! position of the last event that each consumer accepted is replicated through Raft. A new leader resumes
+//! from that position, so a failover can repeat events but never skips them.
 
 mod batch;
 mod consumer;

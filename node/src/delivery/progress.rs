@@ -1,5 +1,5 @@
-//! The progress and failures of event delivery to one consumer (a webhook or sink) on this node, and the log
-//! lines about them.
+//! Tracks and logs this node's progress and failures in delivering events to one consumer (a webhook, or a
+//! sink such as Kafka).
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -13,16 +13,17 @@ use super::consumer::{Consumer, ConsumerKind};
 use super::destination::{ConsumerPosition, DeliveryError};
 use crate::Node;
 
-/// Maximum number of different errors that are logged during one outage.
+/// Maximum number of different errors that are logged during one outage of the consumer.
 const LOGGED_ERRORS_MAX: usize = 8;
-/// Maximum length of a stored error, part of which may come from the destination.
+/// Maximum length of a stored error message. The limit is needed because the consumer may supply part of the
+/// text.
 const ERROR_CHARS_MAX: usize = 1_000;
 
 /// A consumer's counters since this node started, and its lag on the shards that this node leads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeliveryStats {
     pub consumer: Consumer,
-    /// Numbers of attempts, by outcome.
+    /// This field and the next two count delivery attempts by outcome.
     pub delivered: u64,
     pub refused: u64,
     pub unreachable: u64,
@@ -33,7 +34,7 @@ pub struct DeliveryStats {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ShardDeliveryStats {
-    /// Consecutive failed attempts.
+    /// The number of consecutive failed delivery attempts.
     pub failures: u32,
     pub lag_events: u64,
     /// The age of the oldest undelivered event.
@@ -45,17 +46,17 @@ pub struct ShardDeliveryStats {
 pub(super) struct ShardDeliveryReport {
     pub(super) failures: u32,
     pub(super) error: Option<String>,
-    /// The number of missed events that this node has counted.
+    /// The number of missed events (dropped before they were delivered) that this node has counted.
     pub(super) missed_events: u64,
-    /// The consumer's [`ConsumerPosition::replay_count`], and the sequence number up to which missed events have been
-    /// counted since the latest replay.
+    /// How far missed events have been counted, as `(replay_count, sequence number)`. The sequence number is
+    /// valid only for that [`ConsumerPosition::replay_count`], which grows when an operator moves the cursor.
     pub(super) missed_until: (u32, u64),
 }
 
 #[derive(Clone, Default)]
 struct ShardProgress {
     report: ShardDeliveryReport,
-    /// The last delivered event, while this node leads the shard.
+    /// The sequence number of the last delivered event. Set only while this node leads the shard.
     cursor: Option<u64>,
     oldest_pending_at: Option<UnixMillis>,
 }
@@ -67,7 +68,7 @@ struct ProgressState {
     refused: u64,
     unreachable: u64,
     failing_shards: usize,
-    /// The errors of the current outage, which lasts while any shard fails.
+    /// The errors logged during the current outage. An outage lasts while delivery fails on any shard.
     logged_errors: BTreeSet<String>,
 }
 
@@ -104,8 +105,8 @@ impl DeliveryProgress {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the log fields `webhook` and `sink`, and the word "webhook" or "sink" for the message. Only
-    /// the field for this consumer's kind is set, to the consumer's name.
+    /// Returns the values of the log fields `webhook` and `sink`, and the word "webhook" or "sink" for the
+    /// message. The field for this consumer's kind holds the consumer's name, and the other is `None`.
     fn log_fields(&self) -> (Option<&str>, Option<&str>, &'static str) {
         let (name, is_webhook) = (&*self.consumer.name, self.consumer.kind == ConsumerKind::Webhook);
         (is_webhook.then_some(name), (!is_webhook).then_some(name), self.consumer.kind.config_section())
@@ -119,7 +120,8 @@ impl DeliveryProgress {
         self.state().shard(shard).oldest_pending_at = occurred_at;
     }
 
-    /// Forgets the shard's lag and failures, because its delivery restarts, possibly on another node.
+    /// Forgets the shard's lag and failures. Called when delivery for the shard restarts, possibly on another
+    /// node.
     pub(super) fn reset(&self, shard: ShardId) {
         let mut state = self.state();
         state.clear_failures(shard);
@@ -138,7 +140,8 @@ impl DeliveryProgress {
         info!(webhook, sink, %shard, failed, "{section} delivery recovered");
     }
 
-    /// Returns the shard's number of consecutive failures. Logs each error once per outage.
+    /// Counts a failed delivery and returns the shard's number of consecutive failures. Logs each error once
+    /// per outage.
     pub(super) fn record_failure(&self, shard: ShardId, error: &DeliveryError) -> u32 {
         let mut state = self.state();
         match error {
@@ -157,8 +160,8 @@ impl DeliveryProgress {
         failures
     }
 
-    /// Counts the `missed` events after `after`. Skips the events up to `counted_until`, which this node or
-    /// an earlier leader has already counted.
+    /// Records that `missed` events after the position `after` were dropped. Skips the events up to sequence
+    /// number `counted_until`, which this node or an earlier leader has already counted.
     pub(super) fn record_missed(
         &self,
         shard: ShardId,
@@ -172,7 +175,7 @@ impl DeliveryProgress {
         let report = &mut state.shard(shard).report;
         report.missed_events += uncounted;
         report.missed_until = (after.replay_count, until.max(counted_until));
-        // A gap that grows during an outage is logged only once.
+        // Warn only about a new range of missed events, not each time that the range grows during an outage.
         if counted_until <= after.cursor {
             let (webhook, sink, section) = self.log_fields();
             warn!(webhook, sink, %shard, missed, "{section} fell too far behind: events were dropped");

@@ -1,4 +1,5 @@
-//! Replays events at an operator's request, by moving the cursor of a consumer (a webhook or a sink).
+//! Redelivers events at an operator's request, by moving a consumer's cursor in the event log. A consumer is
+//! a webhook, a PostgreSQL database or a Kafka cluster.
 
 use std::time::Duration;
 
@@ -11,13 +12,13 @@ use super::destination::ConsumerPosition;
 use crate::Node;
 use crate::shard::request::ShardOp;
 
-/// Interval at which to check whether the replica has applied a replay.
+/// Interval between checks of whether a replica has applied the command that moves the cursor.
 const APPLY_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The first event of a replay. Only [`ReplayStart::Now`] skips events that were not delivered yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplayStart {
-    /// The shard's first event, retained or not.
+    /// The first event that the shard ever emitted, even if it is no longer retained.
     Beginning,
     OldestRetained,
     /// The first retained event that occurred at or after this time.
@@ -29,7 +30,7 @@ pub enum ReplayStart {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReplayError {
     Refused(Refusal),
-    /// A shard or its journal is unavailable.
+    /// A shard is unavailable, or its stored events cannot be read.
     Submit(SubmitError),
 }
 
@@ -54,7 +55,8 @@ impl Node {
         Ok(plans.iter().map(|plan| plan.event_count).sum())
     }
 
-    /// Returns the consumer's position in a replica, or `None` if it is not subscribed.
+    /// Returns the consumer's position as one replica of `shard` sees it, or `None` if the consumer is not
+    /// subscribed.
     pub(super) async fn consumer_position(
         &self,
         shard: ShardId,
@@ -101,8 +103,8 @@ impl Node {
         if let CommandResult::Refused(refusal) = result.map_err(ReplayError::Submit)? {
             return Err(ReplayError::Refused(refusal));
         }
-        // Wait for the replica that this node reads, so that a status request to this node shows the new
-        // cursor.
+        // Wait until the replica that this node reads from has applied the command, so that a status request
+        // to this node shows the new cursor.
         let is_old = |position: ConsumerPosition| position.replay_count == plan.replay_count;
         while Instant::now() + APPLY_POLL_INTERVAL < deadline
             && self.consumer_position(plan.shard, consumer).await.is_some_and(is_old)
@@ -113,7 +115,7 @@ impl Node {
     }
 }
 
-/// A replay on one shard.
+/// The planned cursor change on one shard.
 struct ReplayPlan {
     shard: ShardId,
     cursor: u64,

@@ -1,7 +1,7 @@
-//! The loop that delivers one shard's events to one consumer (a webhook or a sink).
+//! The loop that delivers one shard's events to one consumer (a webhook, PostgreSQL or Kafka).
 //!
 //! The consumer's cursor is the sequence number of the last event that it acknowledged. An operator can move
-//! the cursor with a replay. Events are "missed" if they were dropped before they could be delivered.
+//! the cursor by requesting a replay.
 
 use std::time::Duration;
 
@@ -23,9 +23,9 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// Delay after skipping the newest events because the destination does not want them. Without it, a busy
 /// shard's unwanted events would be read one by one.
 const SKIP_DELAY: Duration = Duration::from_millis(10);
-/// Interval between checks for a replay, and between updates of the lag in seconds.
+/// How often to check whether an operator has requested a replay, and to update the reported delivery lag.
 const MONITOR_INTERVAL: Duration = Duration::from_secs(1);
-/// Maximum batches of one consumer that are in memory at once.
+/// The maximum number of batches that one consumer has in memory at once.
 const BATCHES_IN_MEMORY_MAX: usize = 64;
 
 /// Delivers to `destination` the events of the shards that this node leads, until the future is dropped.
@@ -76,7 +76,8 @@ enum DeliveryOutcome {
     Skipped(u64),
     /// No event is readable yet.
     Unavailable,
-    /// The events up to this sequence number were dropped. The next batch must report that.
+    /// The events up to this sequence number were dropped before they could be delivered. The next batch must
+    /// report the gap to the destination.
     MissedUntil(u64),
     Failed {
         error: DeliveryError,
@@ -91,7 +92,8 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
         }
     }
 
-    /// Delivers from the replicated cursor, until a replay or the destination moves the cursor.
+    /// Delivers events, starting at the cursor in the shard's replicated state. Returns when an operator
+    /// requests a replay, or when the destination's own copy of the cursor changes unexpectedly.
     async fn run_until_cursor_moves(&self) {
         let Some(start) = self.node.consumer_position(self.shard, self.name).await else {
             return sleep(RETRY_DELAY).await;
@@ -106,13 +108,13 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
         }
     }
 
-    /// Delivers batches in order, and publishes the cursor after each. Returns if the destination's cursor
-    /// moves.
+    /// Delivers batches in order, and sends the new cursor to `delivered` after each. Returns if the
+    /// destination's own copy of the cursor changes unexpectedly.
     async fn deliver_from(&self, start: ConsumerPosition, delivered: &watch::Sender<u64>) {
         let Some(mut cursor) = self.resume(start).await else { return };
         let mut newest = self.replica.stats.watch_event_sequence();
-        // A retry rereads its batch, so that the data of a buyer who is erased during an outage is not sent
-        // afterwards. The reread batch ends at the same event, so that the batch keeps its id.
+        // A retry reads its batch again, so that it does not send personal data that was erased in the
+        // meantime. `retry_until` makes the new batch end at the same event, so that the batch keeps its id.
         let (mut retry_until, mut missed_until) = (u64::MAX, 0);
         loop {
             delivered.send_replace(cursor);
@@ -130,7 +132,8 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
                 {
                     continue;
                 }
-                // After a failed check, `resume` reports the cause and retries.
+                // Return to restart delivery. If the cursor check failed, `resume` then reports the cause and
+                // retries.
                 Ok(false) | Err(_) => return,
             }
             match self.deliver_next_batch(ConsumerPosition { cursor, ..start }, retry_until).await {
@@ -158,7 +161,8 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
         }
     }
 
-    /// Returns the cursor after which the destination continues, or `None` if delivery must restart.
+    /// Asks the destination where to continue, retrying on errors. Returns that cursor, or `None` if delivery
+    /// must restart.
     async fn resume(&self, start: ConsumerPosition) -> Option<u64> {
         loop {
             match self.destination.resume(self.shard, start).await {
@@ -202,7 +206,8 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
         }
     }
 
-    /// Counts the missed events that neither this node nor an earlier leader has counted.
+    /// Records that `missed` events were dropped before delivery. Skips those that this node or an earlier
+    /// leader has already counted.
     async fn count_missed(&self, after: ConsumerPosition, missed: u64) {
         let counted_until = |report: &ShardDeliveryReport| match report.missed_until {
             (replay_count, sequence) if replay_count == after.replay_count => sequence,
@@ -231,8 +236,8 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
         }
     }
 
-    /// Tracks the time of the oldest undelivered event, also while the destination is slow or down. Returns
-    /// after a replay. On an idle shard it only reads counters.
+    /// Publishes the time of the oldest undelivered event, even while the destination is slow or down.
+    /// Returns when an operator requests a replay. On an idle shard it only reads counters.
     async fn monitor_lag_until_replay(&self, replay_count: u32, delivered: &watch::Sender<u64>) {
         let (stats, mut checked_index, mut cursor_of_pending_time) = (&self.replica.stats, None, None);
         loop {

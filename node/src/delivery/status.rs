@@ -19,8 +19,8 @@ use crate::remote_reads::RemoteRead;
 use crate::shard::request::ShardOp;
 use crate::{Node, call};
 
-/// Timeout for a call to a peer. It is well below a client's timeout, so that a hung peer does not fail the
-/// whole status request.
+/// Timeout for a call to a peer. It is well below a client's timeout, so that a hung peer does not make the
+/// client's whole request for the delivery status fail.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 
 const NO_REPLICA_ERROR: &str = "no replica reported the cursor; run `flashsale cluster status`";
@@ -56,7 +56,7 @@ impl DeliveryStatus {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerStatus {
     pub leader: Option<NodeId>,
-    /// The sequence number of the last acknowledged event.
+    /// The sequence number of the last event that the consumer acknowledged.
     pub cursor: u64,
     pub lag_events: u64,
     /// The age of the oldest retained event that is not acknowledged.
@@ -64,7 +64,7 @@ pub struct ConsumerStatus {
     /// The number of events that were dropped before delivery, as counted by the reachable nodes since they
     /// started.
     pub missed_events: u64,
-    /// Consecutive failed attempts.
+    /// The number of consecutive failed delivery attempts.
     pub failures: u32,
     pub error: Option<String>,
 }
@@ -107,7 +107,7 @@ impl Node {
         statuses
     }
 
-    /// Returns the sequence number of a replica's newest event, and the position of each of its consumers.
+    /// Reads from a replica of `shard` the sequence number of the newest event and each consumer's position.
     pub(crate) async fn consumer_positions(
         &self,
         shard: ShardId,
@@ -124,7 +124,7 @@ impl Node {
         self.inspect(shard, read).await
     }
 
-    /// Collects the reports of this node and of the shard's members that respond.
+    /// Collects the delivery reports of this node and of each member of the shard that responds.
     pub(super) async fn delivery_reports(&self, shard: ShardId) -> BTreeMap<NodeId, NodeDeliveryReport> {
         let deadline = Instant::now() + PEER_TIMEOUT;
         let fetch = |peer| async move {
@@ -160,7 +160,8 @@ impl Node {
     }
 }
 
-/// Returns the leader's consecutive failures, and the reason why it does not deliver, if any.
+/// Returns how many of the leader's deliveries to `consumer` have failed in a row, and the reason why events
+/// are not being delivered, if any.
 fn failures_of_leader(
     consumer: &ConsumerName,
     leader: Option<NodeId>,

@@ -1,5 +1,6 @@
-//! Keeps each shard's event consumers in sync with the configuration. A consumer is a named cursor in the
-//! replicated state, such as a webhook's delivery position. Runs on the shard's leader.
+//! Keeps each shard's event consumers in sync with the configuration. This code runs on the shard's leader. A
+//! consumer, such as a webhook, has a name and a cursor in the replicated state. The cursor marks the last
+//! event that it acknowledged.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,18 +16,18 @@ use crate::Node;
 use crate::replica::Replica;
 use crate::shard::request::ShardOp;
 
-/// Timeout for committing a change. After a timeout, the consumers are read again.
+/// Timeout for committing a change. After a timeout, the next sync reads the shard's consumers again.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 const SYNC_INTERVAL: Duration = Duration::from_secs(60);
 /// Delay after a failed sync.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// How long a consumer keeps its cursor once no reachable node is configured with it. Meanwhile, the journal
-/// (the event files) keeps the consumer's events, whatever their age.
+/// How long a consumer keeps its cursor after it has disappeared from the configuration of every reachable
+/// node. During that time, its undelivered events stay on disk, however old they are.
 const REMOVAL_GRACE: Duration = Duration::from_secs(3_600);
 
 /// Subscribes `configured` and unsubscribes other consumers on the shards that this node leads, until the
-/// future is dropped. Run it on the node's thread, so that a new leader subscribes the consumers before it
-/// handles the first client request.
+/// future is dropped. Run it on the same thread as the node's shard tasks, so that a new leader subscribes
+/// the consumers before it handles the first client request.
 pub async fn sync_subscriptions(node: &Node, configured: &BTreeSet<ConsumerName>) {
     let sync = |replica: Arc<Replica>| async move {
         let mut sync = ConsumerSync::new(configured);
@@ -53,8 +54,8 @@ pub(super) async fn run_while_leader(replica: &Replica, task: impl Future<Output
     }
 }
 
-/// The configured consumers, and for each other consumer of the shard, when it was first seen to be
-/// unconfigured.
+/// Syncs one shard's consumers with `configured`, and remembers since when each other consumer has been
+/// missing from the configuration.
 struct ConsumerSync<'a> {
     configured: &'a BTreeSet<ConsumerName>,
     unconfigured_since: BTreeMap<ConsumerName, Instant>,
@@ -68,8 +69,9 @@ impl ConsumerSync<'_> {
     /// Syncs the shard's consumers periodically.
     async fn run(&mut self, node: &Node, replica: &Replica) {
         if *replica.stats.watch_event_sequence().borrow() == 0 {
-            // A consumer gets only the events after its subscription, and clients may be retrying requests to
-            // a new shard already. Queue every subscription before yielding, without reading the state first.
+            // The shard is new, and clients may already be retrying requests to it. A consumer gets only the
+            // events after its subscription. So queue every subscription before yielding, without reading the
+            // state first.
             let subscribe = |name: &ConsumerName| {
                 let command = ShardOp::Command(Command::Subscribe(name.clone()), None);
                 node.request(replica.shard, command, Instant::now() + COMMIT_TIMEOUT)
@@ -101,8 +103,8 @@ impl ConsumerSync<'_> {
         true
     }
 
-    /// Restarts the grace period of `consumers`, which a peer is still configured with. Configurations differ
-    /// during a slow rolling restart, for example.
+    /// Restarts `REMOVAL_GRACE` for `consumers`, which are still in a peer's configuration. Configurations
+    /// can differ between nodes, for example during a slow rolling restart.
     fn restart_grace(&mut self, consumers: impl IntoIterator<Item = ConsumerName>) {
         for consumer in consumers {
             self.unconfigured_since.remove(&consumer);
@@ -131,7 +133,7 @@ impl ConsumerSync<'_> {
     }
 }
 
-/// Proposes a consumer command, and returns whether it definitely took effect.
+/// Proposes a consumer command, and returns whether it is known to have taken effect.
 pub(super) async fn propose_consumer_command(node: &Node, shard: ShardId, change: Command) -> bool {
     let deadline = Instant::now() + COMMIT_TIMEOUT;
     match node.request(shard, ShardOp::Command(change, None), deadline).await {

@@ -1,6 +1,6 @@
-//! Transfers leadership away while the log cannot allocate its next segment, because the node will exit when
-//! the current segment is full. Leadership is also transferred while a journal (the files that hold a shard's
-//! events) cannot be written, because the shard then stops applying its log.
+//! Transfers Raft leadership to other nodes while this node has one of two disk problems:
+//! - The Raft log cannot allocate its next segment. The node will exit when the current segment is full.
+//! - A shard's journal (its event files) cannot be written. The shard then stops applying its Raft log.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,8 +19,8 @@ use crate::replicas::Replicas;
 
 /// Interval between leadership transfer retries while disk space is short.
 const TRANSFER_INTERVAL: Duration = Duration::from_millis(500);
-/// Minimum duration of a shortage that the node reacts to. Shorter shortages are ignored, because a segment
-/// is often freed and recycled a moment later.
+/// Minimum duration of a shortage that the node reacts to. Shorter shortages are ignored, because the log
+/// often frees an old segment a moment later and reuses it.
 const SHORTAGE_DEBOUNCE: Duration = Duration::from_millis(250);
 /// How long disk space must be available before this node accepts leadership again.
 const RECOVERY_DELAY: Duration = Duration::from_secs(10);
@@ -29,7 +29,7 @@ const JOURNAL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The cause of the current disk space shortage, or `None` if there is enough space.
 pub(crate) type DiskShortage = watch::Receiver<Option<Arc<str>>>;
 
-/// Debounces the log's disk space signal and reacts to shortages.
+/// Debounces the Raft log's disk space signal and reacts to shortages.
 pub(crate) struct DiskSpaceMonitor {
     /// Raw signal from the log.
     pub(crate) log_shortage: DiskShortage,

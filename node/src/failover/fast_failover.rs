@@ -5,9 +5,10 @@
 //! node) and start elections in priority order. A host that is down or partitioned does not refuse
 //! connections, so the normal election timeout applies.
 //!
-//! Either signal alone can mislead: a firewall may refuse connections to a running leader, and a busy leader
-//! may be late. If only a minority of followers is mistaken, their Pre-Vote fails and nothing changes. If a
-//! quorum cannot hear the leader, it could not serve requests anyway.
+//! Failover needs both signals, because either alone can mislead: a firewall may refuse connections to a
+//! running leader, and a busy leader may send heartbeats late. A mistake does little harm. If only a minority
+//! of followers is mistaken, their Pre-Vote fails and nothing changes. If a quorum cannot hear the leader,
+//! that leader could not serve requests anyway.
 
 use std::time::Duration;
 
@@ -26,15 +27,16 @@ use crate::replica::Replica;
 use crate::replicas::Replicas;
 use crate::shard::state_machine::Raft;
 
-/// Heartbeat intervals of silence before the leader may count as dead. Heartbeats can be up to 20% late.
+/// The leader must be silent for this many heartbeat intervals before it counts as dead. One interval is not
+/// enough, because a heartbeat can be up to 20% late.
 const MISSED_HEARTBEATS: u32 = 2;
-/// Delay before the first election, so that the other followers have released the lease and will vote.
+/// Delay before the first election. It gives the other followers time to end the old leader's lease.
 const FIRST_CANDIDATE_DELAY: Duration = Duration::from_millis(10);
 /// Delay between successive candidates. An earlier candidate may lose because its log is behind.
 const CANDIDATE_STAGGER: Duration = Duration::from_millis(50);
 
 /// Monitors each shard's leader until `stop` is cancelled. Once `draining` is cancelled (at shutdown), this
-/// node starts no elections. It still releases the lease, because the others need its vote.
+/// node starts no elections. It still ends a dead leader's lease, so that it can vote for another follower.
 pub(crate) async fn run(
     replicas: Replicas,
     peers: PeerPool,
@@ -90,7 +92,8 @@ impl LeaderContact {
     }
 }
 
-/// Returns the last contact with the leader, or `None` without a leader or any contact since startup.
+/// Returns the last contact with the leader. Returns `None` if there is no leader, or if this node has not
+/// heard from the leader since startup.
 async fn last_contact(raft: &Raft) -> Result<Option<LeaderContact>, Fatal<RaftTypes>> {
     let contact =
         raft.with_raft_state(|state| Some((*state.vote_ref(), state.vote_last_modified()?))).await?;
@@ -99,10 +102,11 @@ async fn last_contact(raft: &Raft) -> Result<Option<LeaderContact>, Fatal<RaftTy
         .map(|(vote, received_at)| LeaderContact { vote, received_at }))
 }
 
-/// Returns how much longer the leader must stay silent to be considered dead, or `None` if it has been heard
-/// from since the refused connection.
+/// Returns how much longer the leader must stay silent to be considered dead. Returns `None` if a message
+/// from the leader arrived after the refused connection.
 fn grace_period(since_contact: Duration, since_refusal: Duration, heartbeat: Duration) -> Option<Duration> {
-    // Always wait one heartbeat after the refusal: after a process pause, messages may still be unread.
+    // Wait at least one heartbeat interval after the refused connection. If this process was paused, messages
+    // from the leader may still be unread.
     let remaining = (MISSED_HEARTBEATS * heartbeat)
         .saturating_sub(since_contact)
         .max(heartbeat.saturating_sub(since_refusal));

@@ -26,7 +26,8 @@ use crate::shard::state_machine::Raft;
 
 /// Interval between checks for whether a shard should move to its preferred leader.
 const BALANCE_INTERVAL: Duration = Duration::from_millis(500);
-/// Consecutive checks that the preferred leader must pass, so that a flapping node is not chosen.
+/// Number of consecutive health checks that a shard's preferred leader must pass before it gets leadership.
+/// This keeps leadership away from a flapping node.
 const HEALTHY_CHECKS_MIN: u32 = 6;
 /// Maximum lag of a transfer target, in entries. The target catches up before it is elected.
 const TRANSFER_LAG_MAX: u64 = 64;
@@ -40,8 +41,8 @@ pub(crate) async fn watch_groups(replicas: Replicas, stop: CancellationToken) {
     stop.run_until_cancelled(replicas.run_for_each(|replica| watch_group(replica, &replicas))).await;
 }
 
-/// Exits the process if the group stops while its replica is open. The replica would no longer vote or apply
-/// entries, and a restart recovers it.
+/// Publishes one Raft group's leader and membership whenever they change. Exits the process if the group
+/// stops unexpectedly, because the replica would no longer vote or apply entries until a restart.
 async fn watch_group(replica: Arc<Replica>, replicas: &Replicas) {
     let mut metrics = replica.raft.server_metrics();
     loop {
@@ -55,7 +56,8 @@ async fn watch_group(replica: Arc<Replica>, replicas: &Replicas) {
         let is_serving = members::publish(replicas, &replica, &membership);
         replica.inbox.push_work(InternalWork::Message(ShardMessage::LeaderChanged(leader_term)));
         replica.inbox.push_work(InternalWork::Message(ShardMessage::LocalLeaderChanged(own_term)));
-        // A replica that is catching up may not know the leader, while the node knows it from its peers.
+        // A replica that is still catching up may not know the leader. It must not then overwrite the leader
+        // that this node has learned from its peers.
         if is_serving || (leader.is_some() && membership.log_id().is_some()) {
             replica.leader.send_if_modified(|current| std::mem::replace(current, leader) != leader);
         }
@@ -103,7 +105,8 @@ async fn balance_shard(replica: Arc<Replica>, cluster_view: &ClusterView, peers:
     }
 }
 
-/// Asks `node` whether it can accept leadership. Assumes that it can if its release predates this RPC.
+/// Asks `node` whether it can accept leadership. Returns `true` if the node runs an older release that does
+/// not know this RPC.
 pub(crate) async fn can_lead(peers: &PeerPool, node: NodeId) -> bool {
     match peers.call(node, 0, call::CAN_LEAD, Vec::new().into(), Instant::now() + CAN_LEAD_TIMEOUT).await {
         Ok(response) => codec::decode(&response).unwrap_or(false),
@@ -193,7 +196,7 @@ pub(crate) async fn transfer_all(replicas: &Replicas, peers: &PeerPool) {
     replicas.retain(|replica| replica.membership.get().all_voters().len() > 1);
     for replica in &replicas {
         let members = replica.membership.get();
-        // On an idle shard a dead node shows no lag, so lag alone could select it.
+        // Consider only connected nodes: on an idle shard, even a dead node shows no lag.
         let target = least_lagging(
             &replica.raft,
             peers.connected_nodes().into_iter().filter(|&node| members.is_voter(node)),

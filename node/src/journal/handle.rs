@@ -19,22 +19,23 @@ use crate::Config;
 
 pub(super) const SEGMENT_BYTES_MAX: u64 = 16 << 20;
 const SEGMENT_BYTES_MIN: u64 = 64 << 10;
-/// Minimum number of segments into which a shard's share of the size limit is divided, so that dropping a
-/// segment removes only a small part of the events.
+/// A shard's share of the journal size limit is divided into at least this many segment files, so that
+/// deleting one segment removes only a small part of the events.
 const SEGMENTS_PER_SHARD: u64 = 8;
-/// Queue size that starts a flush. It is small, because a sync of the Raft log may wait behind the write.
+/// Size of the write queue that starts a flush. The size is small, because an fsync of the Raft log may have
+/// to wait for the flush.
 pub(super) const FLUSH_BYTES: usize = 1 << 20;
 /// Minimum time after which a queue smaller than [`FLUSH_BYTES`] is flushed. The actual delay grows with the
-/// number of shards, to limit the sync rate.
+/// number of shards, to limit the node's fsync rate.
 const FLUSH_DELAY_MIN: Duration = Duration::from_secs(1);
 const FLUSH_DELAY_PER_SHARD: Duration = Duration::from_millis(20);
-/// Queue size above which the replica stops applying entries.
+/// Size of the write queue above which the replica stops applying Raft log entries.
 pub(super) const QUEUED_BYTES_MAX: usize = 32 << 20;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Approximate size of the result of [`Journal::read_blocks`].
 const READ_BYTES: usize = 1 << 20;
 
-/// One shard's journal on this node. Clones share it.
+/// One shard's journal on this node. Clones refer to the same journal.
 #[derive(Clone)]
 pub(crate) struct Journal {
     pub(super) store: Arc<JournalStore>,
@@ -58,15 +59,16 @@ impl Journal {
         Journal { store: Arc::new(store), flush_delay, closed: CancellationToken::new() }
     }
 
-    /// Moves the new events of `engine` to the write queue. Call it after every change to the state. Does not
-    /// block.
+    /// Moves the new events of `engine` to the write queue. Call this after every change to `engine`. Does
+    /// not block.
     pub(crate) fn record(&self, engine: &mut engine::Shard) {
         let (blocks, watermarks) = (engine.take_event_blocks(), EventWatermarks::from_shard(engine));
         let mut index = self.store.index();
         let (bytes_before, applied_before) = (index.queued_bytes(), index.watermarks.applied);
         blocks.into_iter().for_each(|block| index.enqueue(block));
         index.watermarks = watermarks;
-        // After a restart, the journal already has the events of most entries that are replayed.
+        // Tell the engine which events it need not produce again. After a restart, the journal already has
+        // the events of most replayed log entries.
         engine.set_journaled_through(index.stored_through(watermarks.applied));
         if [1, FLUSH_BYTES].iter().any(|limit| (bytes_before + 1..=index.queued_bytes()).contains(limit)) {
             self.store.flush_needed.notify_one();
@@ -84,14 +86,15 @@ impl Journal {
         Ok(blocking::run(move || work(&store)).await?)
     }
 
-    /// Makes every recorded event durable. The journal logs a failure.
+    /// Makes every recorded event durable. A failure is already logged when this returns.
     pub(crate) async fn sync(&self) -> io::Result<()> {
         self.run_blocking(JournalStore::flush).await?
     }
 
     /// Waits until the queue is within its limit, or the journal is closed.
     pub(crate) async fn wait_for_queue_space(&self) {
-        // Flush here, because the writer does not run yet while the log is replayed at startup.
+        // Flush here, because the background writer is not running yet while the Raft log is replayed at
+        // startup.
         while self.queued_bytes() > QUEUED_BYTES_MAX && !self.closed.is_cancelled() {
             if self.sync().await.is_err() {
                 self.closed.run_until_cancelled(sleep(RETRY_INTERVAL)).await;
@@ -99,7 +102,7 @@ impl Journal {
         }
     }
 
-    /// Syncs the queued events. No file changes after this returns.
+    /// Makes the queued events durable and closes the journal. No file is modified after this returns.
     pub(crate) async fn close(&self) {
         self.closed.cancel();
         if let Err(error) = self.run_blocking(JournalStore::close).await {
@@ -151,7 +154,7 @@ impl Journal {
         self.run_blocking(read).await.map_err(|_| JournalReadError::Unavailable)?
     }
 
-    /// Like [`crate::Node::read_events`], but does not redact erased buyers.
+    /// Like [`crate::Node::read_events`], but does not redact buyers whose personal data has been erased.
     pub(super) async fn read_events(&self, after: u64, limit: usize) -> Result<Vec<Event>, JournalReadError> {
         let sequences = self.applied_range(after, after.saturating_add(limit as u64));
         if sequences.is_empty() {

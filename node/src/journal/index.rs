@@ -1,5 +1,5 @@
-//! Tracks which events a shard's journal (its event files and write queue) holds, and which it lacks. Does no
-//! I/O.
+//! Tracks which events a shard's journal holds and which it lacks. The journal stores the shard's events in
+//! segment files, and queues the events that are not yet on disk. This module does no I/O.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,14 +10,14 @@ use super::ranges::{RangeSet, SequenceRange};
 use super::segment::Segment;
 use super::{EVENT_FEED_CONSUMER, JournalReadError, JournalStats};
 
-/// The parts of a replica's applied state that the journal depends on.
+/// Positions in the shard's sequence of events, read from the replica's applied state.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct EventWatermarks {
     /// Sequence number of the newest applied event.
     pub(super) applied: u64,
-    /// See [`engine::Shard::oldest_cursor`].
+    /// The shard has passed every event after this sequence number to the journal.
     pub(super) oldest_cursor: u64,
-    /// Sequence number up to which every webhook and sink has acknowledged the events.
+    /// Sequence number of the newest event that every consumer, such as a webhook, has acknowledged.
     pub(super) acknowledged: u64,
 }
 
@@ -40,15 +40,15 @@ pub(super) enum EventLocation {
 #[derive(Default)]
 pub(super) struct JournalIndex {
     pub(super) watermarks: EventWatermarks,
-    /// Sequence number up to which retention has dropped the events.
+    /// Sequence number up to which the retention policy has dropped the events.
     pub(super) retention_floor: u64,
-    /// Events that no peer could supply when they were last requested.
+    /// Missing events that no other replica could supply when this node last asked for them.
     pub(super) lost_events: RangeSet,
     pub(super) damaged_segments: u64,
     pub(super) is_write_failing: bool,
     /// Segments by their first sequence number.
     segments: BTreeMap<u64, Segment>,
-    /// Blocks that are not synced yet, by their first sequence number.
+    /// Blocks of events that are not synced to disk yet, by their first sequence number.
     queue: BTreeMap<u64, Arc<EventBlock>>,
     /// Memory that `queue` uses.
     queued_bytes: usize,
@@ -74,7 +74,7 @@ impl JournalIndex {
         self.stored_events.first_overlap(within).map(|held| *held.start())
     }
 
-    /// Returns the sequence number up to which every event after `cursor` is either held or dropped.
+    /// Returns the sequence number up to which every event after `cursor` is either stored or dropped.
     pub(super) fn stored_through(&self, cursor: u64) -> u64 {
         let next = cursor.max(self.retention_floor).saturating_add(1);
         self.stored_events.gaps(next..=u64::MAX).next().map_or(u64::MAX, |gap| gap.start() - 1)
@@ -93,7 +93,7 @@ impl JournalIndex {
         (segment.last >= sequence).then_some(*segment)
     }
 
-    /// Queues the events of `block` that are neither held nor dropped.
+    /// Queues the events of `block` that are neither already stored nor dropped.
     pub(super) fn enqueue(&mut self, block: EventBlock) {
         let (first, last) = (block.first_sequence, block.last_sequence());
         if first > self.retention_floor && self.first_stored(&(first..=last)).is_none() {
@@ -143,18 +143,18 @@ impl JournalIndex {
         dropped
     }
 
-    /// Returns the cursor after which the journal should hold every applied event.
+    /// Returns the sequence number after which the journal should hold every applied event.
     fn required_after(&self) -> u64 {
         self.retention_floor.max(self.watermarks.oldest_cursor)
     }
 
     /// Iterates over the ranges of events after `cursor` that the journal should hold but lacks, including
-    /// lost events.
+    /// `lost_events`.
     pub(super) fn gaps(&self, cursor: u64) -> impl Iterator<Item = SequenceRange> {
         self.stored_events.gaps(self.required_after().max(cursor).saturating_add(1)..=self.watermarks.applied)
     }
 
-    /// Iterates over the gaps that a peer may still fill.
+    /// Iterates over the gaps that another replica may still fill.
     pub(super) fn pending_gaps(&self) -> impl Iterator<Item = SequenceRange> {
         self.gaps(0).flat_map(|gap| self.lost_events.gaps(gap))
     }
@@ -171,7 +171,7 @@ impl JournalIndex {
     }
 
     /// Returns the first cursor at or after `cursor` from which a read does not fail with
-    /// [`JournalReadError::Missed`].
+    /// [`JournalReadError::Missed`]. This skips the events that were dropped or lost.
     pub(super) fn skip_missed(&self, cursor: u64) -> u64 {
         match self.missing_event_error(cursor.saturating_add(1)) {
             JournalReadError::Missed { resume_after } => resume_after,
@@ -180,7 +180,8 @@ impl JournalIndex {
     }
 
     pub(super) fn stats(&self) -> JournalStats {
-        // Events have similar sizes, so a partly acknowledged segment counts in proportion.
+        // Events have similar sizes, so estimate a segment's unacknowledged bytes from its share of
+        // unacknowledged events.
         let unacknowledged_bytes = |segment: &Segment| {
             let count = segment.last - segment.first + 1;
             let unacknowledged = segment.last.saturating_sub(self.watermarks.acknowledged).min(count);

@@ -1,8 +1,8 @@
-//! The event journal: each replica's events on disk (ADR 21).
+//! The event journal, which stores each replica's events on disk. See `docs/adr/0021-events.md`.
 //!
-//! The inventory actor queues the events that it applies, and a task syncs them to segment files. Events that
-//! are not synced yet can only be reproduced by replaying the Raft log, so a snapshot waits for the journal
-//! to sync before the log is purged. A replica that skipped or lost events fetches them from its peers.
+//! A replica queues the events that result from applying log entries, and a task syncs them to segment files.
+//! Unsynced events can be reproduced only by replaying the Raft log, so a snapshot waits for the journal to
+//! sync before the log is purged. A replica that skipped or lost events fetches them from its peers.
 
 mod handle;
 mod index;
@@ -36,15 +36,17 @@ use self::store::JournalStore;
 use crate::Config;
 use crate::replicas::Replicas;
 
-/// Number of shards that fetch events at once. Fetches share their connections with forwarded requests.
+/// Maximum number of shards that fetch events from peers at once. The limit leaves room for forwarded client
+/// requests, which use the same connections.
 const FETCH_CONCURRENCY: usize = 2;
-/// Interval between the verifications of two segments. A pass over 10 GiB takes about 11 hours.
+/// Pause between verifying one segment and the next. A pass over 10 GiB takes about 11 hours.
 const SCRUB_INTERVAL: Duration = Duration::from_secs(60);
 
 /// How long the journal keeps events.
 #[derive(Clone, Copy, Debug)]
 pub struct JournalRetention {
-    /// Age after which events are dropped, once every webhook and sink has acknowledged them.
+    /// Age after which events are dropped, once every webhook and sink (PostgreSQL or Kafka) has acknowledged
+    /// them.
     pub max_age: Duration,
     /// Maximum total size of all shards' journals. Above it, the oldest events are dropped, acknowledged or
     /// not.
@@ -57,8 +59,8 @@ impl Default for JournalRetention {
     }
 }
 
-/// Name of a built-in consumer that never acknowledges events. Its subscription makes a shard write its
-/// events to the journal, for `GET /v1/events`.
+/// Name of a built-in consumer that never acknowledges events. A shard writes events to its journal only if
+/// it has a consumer, so this one is subscribed to keep events available for `GET /v1/events`.
 pub const EVENT_FEED_CONSUMER: &str = "readers";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, thiserror::Error)]
@@ -85,8 +87,8 @@ pub struct JournalStats {
     pub is_write_failing: bool,
 }
 
-/// Writes the journal of `shard` into a new data directory, from `blocks` in ascending order. The events up
-/// to the sequence number `floor` count as dropped. Blocks the thread.
+/// Writes the journal of `shard` into a new data directory, from `blocks` in ascending order. Events up to
+/// the sequence number `floor` are treated as no longer retained. Blocks the thread.
 ///
 /// # Errors
 /// Fails if `blocks` yields an error or a malformed block, and on I/O errors.

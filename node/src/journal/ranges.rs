@@ -4,8 +4,8 @@ use std::ops::RangeInclusive;
 
 pub(super) type SequenceRange = RangeInclusive<u64>;
 
-/// A set of sequence numbers, stored as sorted ranges that neither overlap nor touch. The events of a journal
-/// form one range, plus one more range for each gap.
+/// A set of sequence numbers, stored as sorted ranges that neither overlap nor touch. This is compact for a
+/// shard's stored events, whose numbers are consecutive apart from occasional gaps.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RangeSet(Vec<SequenceRange>);
 

@@ -1,5 +1,5 @@
 //! Reads a shard's events from the local journal (event files), or from a node that has a replica of the
-//! shard.
+//! shard. A cursor is the sequence number after which a read starts.
 
 use std::sync::Arc;
 
@@ -13,7 +13,8 @@ use crate::remote_reads::{REMOTE_READ_TIMEOUT, RemoteRead};
 use crate::replica::Replica;
 use crate::shard::clock::ClockReading;
 
-/// Encoded size at which a response takes no more events. It is half of the maximum peer frame size.
+/// No more events are added to a response once its encoded size reaches this. It is half of the maximum size
+/// of a message between nodes.
 const PAGE_BYTES_MAX: usize = 4 << 20;
 
 /// The events in one response to another node.
@@ -25,9 +26,9 @@ pub(crate) struct RemoteEventPage {
 }
 
 impl Node {
-    /// Reads up to `limit` consecutive events after the sequence number `after`, with erased buyers redacted.
-    /// The result is empty if the replica has applied no later event. It is shorter than `limit` only if it
-    /// reaches the newest event or a gap.
+    /// Reads up to `limit` consecutive events after the sequence number `after`. Removes the personal data of
+    /// buyers who asked for its erasure. The result is empty if the replica has applied no later event. It is
+    /// shorter than `limit` only if it reaches the newest event or a missing event.
     pub async fn read_events(
         &self,
         shard: ShardId,
@@ -85,7 +86,8 @@ impl Node {
         Ok(RemoteEventPage { events, is_truncated })
     }
 
-    /// Returns the sequence number of a replica's newest event. This node's later reads reflect that event.
+    /// Returns the sequence number of the newest event that a local or remote replica of `shard` has applied.
+    /// Later reads on this node see a state that includes that event.
     pub async fn applied_event_sequence(&self, shard: ShardId) -> Result<u64, JournalReadError> {
         if self.serves_shard(shard) {
             return self
@@ -99,7 +101,8 @@ impl Node {
     }
 
     /// Reads consecutive events from `after + 1` up to at most `last`, about 1 MiB per call, for a backup.
-    /// The result is empty if this replica has applied none of those events. Erased buyers are not redacted.
+    /// The result is empty if this replica has applied none of those events. Unlike [`Node::read_events`],
+    /// this keeps the personal data of erased buyers.
     pub async fn read_event_blocks(
         &self,
         shard: ShardId,
@@ -110,7 +113,8 @@ impl Node {
         journal.read_blocks(journal.applied_range(after, last)).await
     }
 
-    /// Returns the cursor before the local journal's oldest event that is not about to be dropped.
+    /// Returns the cursor from which to read the oldest event in the local journal. Skips expired events,
+    /// which are about to be deleted.
     pub async fn oldest_event_cursor(&self, shard: ShardId) -> Result<u64, JournalReadError> {
         let replica = self.journal_replica(shard)?;
         let index = replica.journal.store.index();
@@ -118,8 +122,9 @@ impl Node {
         Ok(index.skip_missed(retention::expired_through(&index, self.config.journal_retention.max_age, now)))
     }
 
-    /// Like [`Node::oldest_event_cursor`], for a cursor that other nodes will read from. Nodes drop whole
-    /// segments, whose boundaries differ, so this skips the events that a peer may have dropped.
+    /// Like [`Node::oldest_event_cursor`], but other nodes can also read from the returned cursor. Each node
+    /// deletes whole segment files, and the file boundaries differ between nodes. So this also skips the
+    /// events that another node may have deleted.
     pub async fn oldest_shared_event_cursor(&self, shard: ShardId) -> Result<u64, JournalReadError> {
         let Some(replica) = self.replicas.get_serving(shard) else {
             return self.read_remote_journal(shard, RemoteRead::OldestEventCursor).await;

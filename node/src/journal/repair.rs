@@ -1,5 +1,5 @@
-//! Fetches the events that a replica's journal (its event files) lacks from peers, and serves the same
-//! requests from peers ([`call::JOURNAL`]).
+//! Repairs a replica's journal (the files that store its events) by fetching missing events from peers. Also
+//! answers such requests from peers ([`call::JOURNAL`]).
 
 use std::time::Duration;
 
@@ -18,17 +18,18 @@ use crate::call;
 use crate::replica::Replica;
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
-/// Timeout for asking a peer which events it lacks. It is well below the timeout of a node replacement step.
+/// Timeout for asking a peer which events it lacks. This query is part of a node replacement step, so
+/// the timeout is well below that of the step.
 const GAPS_TIMEOUT: Duration = Duration::from_secs(1);
-/// Timeout for asking peers how far they have dropped events. It is short, because a client waits for the
-/// result.
+/// Timeout for asking peers which old events they have deleted. It is short, because a client is waiting.
 const FLOOR_TIMEOUT: Duration = Duration::from_millis(250);
-/// Maximum number of gaps in a response.
+/// Maximum number of gaps (ranges of missing events) in a response.
 const GAPS_MAX: usize = 4_096;
 /// Initial backoff between attempts while a gap is neither filled nor known to be lost.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(2);
-/// Interval between requests for events that count as lost. A peer that was down may still have them.
+/// Interval between requests for events that were marked as lost because no peer supplied them. A peer that
+/// was down may still have them.
 const LOST_RETRY_INTERVAL: Duration = Duration::from_secs(300);
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -41,11 +42,12 @@ pub(crate) enum JournalRequest {
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct FetchResponse {
-    /// The first of the requested events that the replica holds. Empty if it holds none of them.
+    /// The requested events, starting at the first one that the replica stores. May cover only part of the
+    /// request, and is empty if the replica stores none of them.
     pub(crate) blocks: Vec<EventBlock>,
     /// Sequence number of the newest event that the replica has applied.
     pub(crate) applied: u64,
-    /// Sequence number up to which its retention has dropped the events.
+    /// Sequence number up to which the replica has deleted old events.
     pub(crate) retention_floor: u64,
 }
 
@@ -67,7 +69,7 @@ pub(crate) async fn handle_call(replica: &Replica, body: &[u8]) -> Result<Bytes,
         }
         JournalRequest::Gaps => {
             let gaps: Vec<SequenceRange> = store.index().gaps(0).take(GAPS_MAX).collect();
-            // The caller may hold events that this replica considers lost.
+            // The caller may hold events that this replica marked as lost, so wake the repair task.
             store.repair_needed.notify_one();
             journal.sync().await.map_err(Refusal::failed)?;
             Ok(codec::encode(&gaps).into())
@@ -75,8 +77,8 @@ pub(crate) async fn handle_call(replica: &Replica, body: &[u8]) -> Result<Bytes,
     }
 }
 
-/// Returns whether `node` has every event of the shard that this node holds. Also true if `node` runs a
-/// release without a journal, which keeps its events in the replicated state.
+/// Returns whether `node` has every event of the shard that this node holds. Also returns true if `node` runs
+/// an older release without a journal, because such a node keeps its events in the replicated state.
 pub(crate) async fn is_copied_to(replica: &Replica, peers: &PeerPool, node: NodeId) -> bool {
     let (body, deadline) = (codec::encode(&JournalRequest::Gaps).into(), Instant::now() + GAPS_TIMEOUT);
     match peers.call(node, replica.shard.0, call::JOURNAL, body, deadline).await {
@@ -93,21 +95,21 @@ pub(crate) async fn is_copied_from(replica: &Replica, peers: &PeerPool, node: No
     let mut cursor = 0;
     while let Some(gap) = next_gap(replica, cursor) {
         if let Ok(_) | Err(FetchFailure::Failed) = fetch_from(replica, peers, node, &gap).await {
-            // The gap may count as lost, because `node` was down when it was last requested.
+            // The gap may have been marked as lost while `node` was down, so wake the repair task.
             replica.journal.store.repair_needed.notify_one();
             return false;
         }
         cursor = *gap.end();
     }
-    // Fetched events count as held before they are written.
+    // Fetched events leave the gaps before they are written, so wait until they are on disk.
     replica.journal.sync().await.is_ok()
 }
 
-/// Asks the connected members up to which sequence number they have dropped events, and returns the maximum.
+/// Returns the highest sequence number up to which any connected Raft member has deleted old events.
 pub(super) async fn highest_peer_retention_floor(replica: &Replica, peers: &PeerPool) -> u64 {
     let deadline = Instant::now() + FLOOR_TIMEOUT;
     let fetch_floor = |node| async move {
-        // No event has the sequence number 0, so the response has no blocks, only `applied` and `retention_floor`.
+        // No event has the sequence number 0, so this fetches only `applied` and `retention_floor`.
         let body = codec::encode(&JournalRequest::Fetch(0..=0)).into();
         let response = peers.call(node, replica.shard.0, call::JOURNAL, body, deadline).await.ok()?;
         Some(codec::decode::<FetchResponse>(&response).ok()?.retention_floor)
@@ -172,7 +174,7 @@ pub(super) fn lost_through(failures: &[FetchFailure]) -> u64 {
 /// If no member has any, records which part of `gap` is lost.
 async fn fill_gap(replica: &Replica, peers: &PeerPool, gap: &SequenceRange) -> bool {
     let (journal, members) = (&replica.journal, replica.membership.get());
-    // Fetched events would only add to a queue that cannot be written.
+    // Disk writes are failing, so fetched events would only pile up in the write queue.
     if journal.store.index().is_write_failing {
         return false;
     }
@@ -190,7 +192,8 @@ async fn fill_gap(replica: &Replica, peers: &PeerPool, gap: &SequenceRange) -> b
             Err(failure) => failures.push(failure),
         }
     }
-    // Until the log's membership is known, a member that has the events may not have been queried.
+    // Mark events as lost only if the member list came from the Raft log. A list from the configuration may
+    // omit a node that has the events.
     if members.log_index.is_some() {
         let (first, last) = (*gap.start(), lost_through(&failures).min(*gap.end()));
         let mut index = journal.store.index();

@@ -1,4 +1,5 @@
-//! Drops the oldest segments of a node's journals (event files) by age, total size and free disk space.
+//! Deletes the oldest segment files of a node's event journals, based on age, total size and free disk space.
+//! An event counts as acknowledged once every webhook and other event destination has confirmed it.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -22,14 +23,15 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const IDLE_SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(15);
 /// Minimum interval between warnings that events were dropped early.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
-/// Free disk space, in Raft log segments, below which acknowledged events are dropped early.
+/// When the free disk space is less than the size of this many Raft log segments, acknowledged events are
+/// dropped before they expire.
 const FREE_LOG_SEGMENTS_MIN: u64 = 4;
 /// Number of newest segments per shard that are kept even if the disk is nearly full, so that a polling
 /// client misses no events as long as it keeps up.
 const NEWEST_SEGMENTS_KEPT: usize = 2;
 
-/// Returns the last sequence number of the leading segments that are both acknowledged and older than
-/// `max_age`, or 0 if there is no such segment.
+/// Returns the sequence number up to which the journal has expired, or 0 if nothing has. A segment has
+/// expired if it and all earlier segments are acknowledged and older than `max_age`.
 pub(super) fn expired_through(index: &JournalIndex, max_age: Duration, now: UnixMillis) -> u64 {
     let expired = index.segments().take_while(|segment| {
         segment.last <= index.watermarks.acknowledged
@@ -52,7 +54,8 @@ struct DropCandidate {
 /// The segments to drop.
 #[derive(Debug, Default)]
 pub(super) struct RetentionPlan {
-    /// The last sequence number to drop from each journal, keyed by the journal's index in the planned slice.
+    /// The last sequence number to drop from each journal. The key is the journal's position in the
+    /// `journals` argument of [`plan_retention`].
     pub(super) drop_through: BTreeMap<usize, u64>,
     warning: Option<&'static str>,
 }

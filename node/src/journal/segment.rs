@@ -1,4 +1,5 @@
-//! The format and names of segment files. A segment holds consecutive events of one shard.
+//! The format and names of the event journal's segment files. A segment holds consecutive events of one
+//! shard.
 //!
 //! A file starts with [`FILE_HEADER`], followed by frames. Each frame consists of the following little-endian
 //! header and then a body, which is the bytes of an [`EventBlock`]:
@@ -26,7 +27,8 @@ use super::ranges::SequenceRange;
 /// The magic bytes and the format version.
 pub(super) const FILE_HEADER: &[u8; 12] = b"FLASHJNL\x01\0\0\0";
 const FRAME_HEADER_BYTES: usize = 32;
-/// Size up to which small blocks are merged into one frame. A read costs at least one frame.
+/// Size up to which small event blocks are merged into one frame. It is limited because every read loads a
+/// whole frame.
 const FRAME_BYTES: usize = 64 << 10;
 
 /// Describes the synced part of a segment file. `first` and `last` are event sequence numbers.
@@ -43,7 +45,8 @@ pub(super) struct Segment {
 pub(super) enum SegmentStatus {
     /// Events can be appended. The value is the time of the segment's first block.
     Open(UnixMillis),
-    /// A write or sync failed, so the file must not be written again. It is not renamed yet.
+    /// A write or sync failed, so the file must not be written again. It still has the name of an open
+    /// segment.
     Failed,
     Sealed,
 }
@@ -138,7 +141,7 @@ impl FrameHeader {
     }
 }
 
-/// The headers of a segment's leading frames, as far as reads have scanned the file.
+/// The headers of a segment's first frames. Reads add headers as they scan further into the file.
 #[derive(Default)]
 pub(super) struct FrameIndex(Vec<FrameHeader>);
 
@@ -231,7 +234,7 @@ impl SegmentReader {
     }
 }
 
-/// Converts damage to `None`, and keeps the errors that may be temporary.
+/// Converts an error that means lost content to `None`, and keeps the errors that may be temporary.
 pub(super) fn none_if_damaged<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Err(error) if is_damage(&error) => Ok(None),

@@ -1,8 +1,13 @@
-//! The files of one shard's event journal. The functions that use the disk block the thread.
+//! The files that store one shard's events (its journal). The functions that use the disk block the thread.
 //!
-//! The directory holds segments, damaged segments whose intact events are not rewritten yet, and an empty
-//! file. That file's name is the retention floor: the sequence number up to which events were dropped.
-//! Raising the floor only renames the file, which needs no free space.
+//! The journal's directory holds:
+//!
+//! - segment files, which contain the events;
+//! - damaged segment files, until their intact events have been written to new segments;
+//! - one empty marker file, whose name is the retention floor.
+//!
+//! The retention floor is the sequence number up to which events were deleted. Raising it only renames the
+//! marker file, which needs no free disk space.
 
 use std::collections::VecDeque;
 use std::io;
@@ -24,22 +29,22 @@ const FLOOR_SUFFIX: &str = ".floor";
 /// Maximum time span of a segment's events. Retention drops whole segments, so an event can outlive its
 /// maximum age by this much.
 const SEGMENT_SPAN_MAX: DurationMillis = DurationMillis::from_secs(3_600);
-/// Number of segments whose frame index is cached: one for each consumer.
+/// Maximum number of segments whose frame index is cached. This allows one segment for each event consumer.
 const CACHED_FRAME_INDEXES_MAX: usize = engine::limits::CONSUMERS_MAX;
 
 pub(super) struct JournalStore {
     pub(super) shard: ShardId,
     disk: Arc<dyn Disk>,
     dir: PathBuf,
-    /// Size at which a segment is sealed.
+    /// Size at which a segment is sealed (closed to further writes).
     segment_bytes: u64,
-    /// Never locked during I/O, so the shard's actor can use it.
+    /// This lock is never held during I/O, so the shard's actor can take it without waiting for the disk.
     index: Mutex<JournalIndex>,
     /// Locked for every change to the files. Lock it before `index`.
     files: Mutex<FileState>,
     /// Frame indexes by their segment's first sequence number, most recently used last.
     frame_indexes: Mutex<VecDeque<(u64, Arc<Mutex<FrameIndex>>)>>,
-    /// Notified when the queue needs a flush.
+    /// Notified when events are queued in `index` and should be written to disk.
     pub(super) flush_needed: Notify,
     /// Notified when events should be requested from peers.
     pub(super) repair_needed: Notify,
@@ -54,7 +59,8 @@ struct FileState {
 }
 
 impl JournalStore {
-    /// Opens the journal of `shard`. Sealed segments are not read; their names describe them.
+    /// Opens the journal of `shard`. Sealed segments are not read, because their file names say which events
+    /// they hold.
     pub(super) fn open(
         disk: Arc<dyn Disk>,
         data_dir: &Path,
@@ -118,7 +124,8 @@ impl JournalStore {
     fn scan_unsealed(&self, path: &Path) -> io::Result<Option<Segment>> {
         let file = self.disk.open(path)?;
         file.sync()?;
-        // After a failed sync in an earlier run, the cache may hold events that the device lacks.
+        // After a failed sync in an earlier run, the page cache may hold events that never reached the disk.
+        // Drop the cache, so that the scan sees only what is on the disk.
         file.drop_cache()?;
         let bytes = file.len()?;
         let reader = SegmentReader::new(self.shard, file)?;
@@ -182,8 +189,8 @@ impl JournalStore {
         lock(&self.index)
     }
 
-    /// Locks the files for a change. Fails after [`JournalStore::close`], because another process may then own the
-    /// directory.
+    /// Locks the files for a change. Fails after [`JournalStore::close`], because another process may then
+    /// own the directory.
     fn lock_files(&self) -> io::Result<MutexGuard<'_, FileState>> {
         let files = lock(&self.files);
         if files.is_closed { Err(io::Error::other("the event journal is closed")) } else { Ok(files) }
@@ -217,7 +224,7 @@ impl JournalStore {
 
     /// Flushes the queue and refuses later changes.
     pub(super) fn close(&self) {
-        // `flush` logs a failure, and the Raft log still has the applied events.
+        // Ignoring a failure is safe: `flush` logs it, and the events can be recreated from the Raft log.
         let _logged = self.flush();
         lock(&self.files).is_closed = true;
     }
@@ -288,7 +295,7 @@ impl JournalStore {
     /// earlier data never reached the device.
     fn abandon_segment(&self, segment: Segment) {
         if segment.bytes == 0 {
-            // If the file remains, the next attempt truncates it.
+            // Ignore a failure to remove the file: the next write truncates it.
             let _ignored = self.disk.remove(&self.path_of(&segment));
         } else {
             self.index().put_segment(Segment { status: SegmentStatus::Failed, ..segment });
@@ -307,7 +314,7 @@ impl JournalStore {
         drop(index);
         for segment in finished {
             let sealed = Segment { status: SegmentStatus::Sealed, ..segment };
-            // If the file is missing, the next read or scrub reports that.
+            // Ignore a missing file. The next read or background verification (`scrub_after`) reports it.
             match self.disk.rename(&self.path_of(&segment), &self.path_of(&sealed)) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
                 _ => self.index().put_segment(sealed),
@@ -330,7 +337,7 @@ impl JournalStore {
         result.and(self.disk.sync_dir(&self.dir))
     }
 
-    /// Sets the floor of an empty journal.
+    /// Sets the retention floor of an empty journal, so that its first event is `floor + 1`.
     pub(super) fn start_after(&self, floor: u64) -> io::Result<()> {
         self.index().retention_floor = floor.min(u64::MAX - 1);
         self.disk.create_dir(&self.dir)?;
@@ -437,8 +444,8 @@ impl JournalStore {
         Ok(())
     }
 
-    /// Verifies the first segment after `cursor` on the device. Returns its last sequence number, or `None`
-    /// if there is no such segment.
+    /// Rereads the first segment after the sequence number `cursor` from the disk, to detect damage. Returns
+    /// the segment's last sequence number, or `None` if there is no such segment.
     pub(super) fn scrub_after(&self, cursor: u64) -> Option<u64> {
         let segment = *self.index().segments().find(|segment| segment.first > cursor)?;
         // The reads below report any problem with the file.

@@ -15,7 +15,7 @@ use super::*;
 use crate::fuzzing::random::SeededRng;
 
 const SHARD: ShardId = ShardId(3);
-/// Size of a segment, which fits about 50 events.
+/// Size of a segment file. About 50 of these tests' events fit in one.
 const SEGMENT_BYTES: u64 = 950;
 
 /// Returns an event whose time is its sequence number in seconds.
@@ -38,14 +38,14 @@ fn open(disk: &SimDisk) -> JournalStore {
     try_open(disk).unwrap()
 }
 
-/// Queues `sequences` as one block, as if the replica had applied them.
+/// Queues the events in `sequences` for writing as one block, as if the shard had just produced them.
 fn enqueue_applied(store: &JournalStore, sequences: SequenceRange) {
     let mut index = store.index();
     index.watermarks.applied = index.watermarks.applied.max(*sequences.end());
     index.enqueue(block_of(sequences.map(event)));
 }
 
-/// Returns a journal with the events 1 to `last`, in frames of ten.
+/// Returns a journal with the events 1 to `last`, written ten at a time.
 fn store_with_events(disk: &SimDisk, last: u64) -> JournalStore {
     let store = open(disk);
     for first in (1..=last).step_by(10) {
@@ -160,7 +160,7 @@ fn gap_is_unavailable_until_it_is_filled_or_lost() {
     assert_eq!(store.index().stats().missing_events, 20);
     store.index().lost_events.insert(11..=15);
     assert_eq!(store.read(&(11..=40), 1), Err(JournalReadError::Missed { resume_after: 15 }));
-    // The shard had no consumer up to event 20.
+    // Events up to 20 now count as missed, because the shard had no event consumer to store them for.
     store.index().watermarks.oldest_cursor = 20;
     assert_eq!(store.read(&(11..=40), 1), Err(JournalReadError::Missed { resume_after: 20 }));
     enqueue_applied(&store, 11..=30);
@@ -179,8 +179,8 @@ fn events_are_lost_only_if_dropped_or_absent_everywhere() {
     assert_eq!(lost_through(&[not_stored(90, 20), FetchFailure::Failed]), 0);
 }
 
-/// Appends, seals, salvages and drops until an operation fails. Returns the last event that a flush
-/// confirmed.
+/// Appends events, repairs a damaged segment and deletes old segments, until a disk operation fails. Returns
+/// the sequence number of the last event that was flushed successfully.
 fn run_until_failure(disk: &SimDisk) -> u64 {
     let Ok(store) = try_open(disk) else { return 0 };
     for first in (1..=150).step_by(15) {
@@ -352,7 +352,7 @@ fn segment_spans_at_most_an_hour() {
 
 #[test]
 fn retention_drops_acknowledged_segments_first() {
-    // Both journals have five segments of 30 events. Only the second has acknowledged events.
+    // Both journals have five segments of 30 events. Consumers have acknowledged events only in the second.
     let journals = [0, 130].map(|acknowledged| {
         let store = open(&SimDisk::new());
         for first in (101..=250).step_by(30) {

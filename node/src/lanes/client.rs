@@ -16,15 +16,15 @@ use crate::Node;
 use crate::route::Router;
 use crate::shard::request::ShardOp;
 
-/// Timeout for one read or command of a coordinator. A lane whose shard has no leader delays the other lanes
-/// by this long.
+/// Timeout for one read or command while stock is rebalanced between lanes. A lane whose shard has no leader
+/// delays the other lanes by this long.
 pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
 pub(super) struct LaneClient {
     router: Router,
     shard_count: u16,
-    /// Lets a backup pause the commands; see [`super::Lanes::backup_pause_lock`].
+    /// Each command holds the read lock, so a backup can pause the commands by taking the write lock.
     backup_pause_lock: Arc<RwLock<()>>,
 }
 
@@ -73,7 +73,8 @@ impl LaneClient {
     }
 
     async fn sync_lane(&self, source: &LaneTerms, lane: u16, deadline: Instant) -> Result<(), SubmitError> {
-        // Many callers may sync at once, and a read costs no log entry.
+        // Read first and skip the command if the lane is up to date. Many callers may sync at once, and a
+        // read, unlike a command, adds no Raft log entry.
         let view = self.read_lane(&source.product, lane, deadline).await?;
         if view.is_some_and(|view| view.terms_version >= source.version) {
             return Ok(());
@@ -98,7 +99,8 @@ impl LaneClient {
             .await
     }
 
-    /// Records the other lanes' held and sold units in lane 0, which shows them in the product's events.
+    /// Records the other lanes' held and sold units in lane 0, so that the events that lane 0 emits show the
+    /// stock of the whole product.
     pub(super) async fn report_usage(
         &self,
         product: &ProductId,
@@ -130,9 +132,11 @@ impl LaneClient {
         response.map(drop).ok_or(SubmitError::Unavailable)
     }
 
-    /// Sends `op` to the lane's shard. Returns `None` if the lane does not exist. Any other refusal becomes a
-    /// retryable error, because its cause is temporary: the lane has sold the units that it was to send,
-    /// another coordinator was faster, or the shard has not activated lanes yet.
+    /// Sends `op` to the lane's shard. Returns `None` if the lane does not exist.
+    ///
+    /// Any other refusal becomes a retryable error, because its cause is temporary. Either the lane has sold
+    /// the units that it was asked to send, or a concurrent rebalancing changed the lane first, or the
+    /// shard's state machine version does not support lanes yet.
     async fn request(
         &self,
         product: &ProductId,

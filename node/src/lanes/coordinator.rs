@@ -1,6 +1,8 @@
-//! The coordinator of one product whose stock is split into lanes, one per shard. It works in rounds. Each
-//! round reads all lanes and performs the transfers of units that [`Rebalancer`] plans. A lane's request for
-//! units is answered once the lane has enough, or the reads prove that the whole product has too few.
+//! Moves units of one product between its stock lanes. A lane is one shard's share of the product's stock.
+//!
+//! The coordinator works in rounds. Each round reads all lanes and performs the transfers that [`Rebalancer`]
+//! plans. A lane that runs short sends the coordinator a request for units. The coordinator answers once that
+//! lane has enough, or once the reads prove that the whole product has too few.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -21,7 +23,8 @@ use super::{LaneStats, PendingUnitsRequest};
 const ROUND_INTERVAL: Duration = Duration::from_millis(5);
 /// Maximum pause before unfinished work is tried again, if no request arrives.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
-/// Time for which gathered units stay in lane 0 if no stock adjustment follows.
+/// An operator can remove stock only from lane 0, so units are gathered there first. They stay for this long
+/// if the removal does not follow.
 const GATHERED_UNITS_TTL: Duration = Duration::from_secs(1);
 /// Maximum jobs in a coordinator's queue, and maximum requests in a round. A product has up to 64 lanes, and
 /// each lane sends one request at a time.
@@ -29,9 +32,11 @@ pub(super) const QUEUED_JOBS_MAX: usize = 256;
 
 pub(super) enum CoordinatorJob {
     Request(PendingUnitsRequest),
-    /// Runs a round, because a lane may be missing, have outdated sale terms, or be low on units.
+    /// Runs a round, because a lane may not exist yet, have outdated sale terms (such as the price), or be
+    /// low on units.
     Check,
-    /// Like `Check`, and also reports the lanes' counts to lane 0.
+    /// Like `Check`, but also sends the other lanes' held and sold counts to lane 0, which reports the
+    /// product's totals.
     Report,
 }
 
@@ -51,11 +56,11 @@ pub(super) struct LaneCoordinator {
     rebalancer: Rebalancer,
     /// The unanswered requests, in arrival order.
     requests: Vec<PendingUnitsRequest>,
-    /// The units kept in lane 0 for the newest stock reduction only, because a caller that repeats its
-    /// request needs the units just once.
+    /// The units kept in lane 0 for a stock reduction. Only the newest reduction is tracked, so that a
+    /// retried request does not gather its units twice.
     gathered_units: Option<GatheredUnits>,
     should_report_usage: bool,
-    /// The counts that this coordinator last reported to lane 0.
+    /// The held and sold counts that this coordinator last reported to lane 0.
     reported_usage: Vec<LaneUsage>,
 }
 
@@ -98,8 +103,8 @@ impl LaneCoordinator {
             if jobs.is_closed() {
                 return;
             }
-            // A round's upper bound on the stock is valid only for requests that arrived before the round, so
-            // no request is accepted during a round.
+            // Accept requests only between rounds. A round computes an upper bound on the available stock,
+            // which is valid only for requests that arrived before the round.
             while self.requests.len() < QUEUED_JOBS_MAX
                 && let Ok(job) = jobs.try_recv()
             {
@@ -108,8 +113,8 @@ impl LaneCoordinator {
             self.requests.retain(|pending| !pending.reply_to.is_closed());
             next_round_at = Instant::now() + ROUND_INTERVAL;
             let is_finished = self.run_round().await;
-            // A sold-out check compares two rounds, and fails if a lane gains units between them. The second
-            // round therefore starts at once.
+            // Proving that the product is sold out takes two rounds, and fails if a lane gains units between
+            // them. The second round therefore starts at once.
             is_immediate = !is_immediate && !self.requests.is_empty();
             backoff = (!is_finished)
                 .then(|| backoff.map_or(ROUND_INTERVAL, |backoff: Duration| BACKOFF_MAX.min(backoff * 2)));
@@ -169,9 +174,8 @@ impl LaneCoordinator {
         is_balanced && views.iter().all(Option::is_some) && !should_sync && !self.should_report_usage
     }
 
-    /// Performs the transfers of `plan`, and returns the new transfers that completed. Resumed transfers are
-    /// left out: their destination may have received the units before this round's read, so only the next
-    /// round can tell what it gained.
+    /// Performs the transfers of `plan`, and returns the new transfers that completed. The result omits
+    /// transfers resumed from an earlier round, because this round's read may already include their units.
     async fn run_transfers(&self, plan: &RebalancePlan) -> Vec<LaneTransfer> {
         let unfinished =
             plan.unfinished_transfers.iter().map(|transfer| self.client.finish_transfer(transfer));
@@ -230,11 +234,13 @@ impl LaneCoordinator {
         }
     }
 
-    /// Returns the counts of the lanes other than lane 0, if a report is due and they have changed.
+    /// Returns the held and sold counts of every lane except lane 0, if a report is due and the counts have
+    /// changed.
     fn usage_to_report(&mut self, views: &[Option<LaneView>]) -> Option<Vec<LaneUsage>> {
         let usage: Vec<LaneUsage> = views.iter().skip(1).flatten().map(LaneUsage::from).collect();
-        // The comparison includes the versions. Equal counts are not enough: a gateway may have reported
-        // different counts in the meantime, and the counts may since have changed back.
+        // The comparison includes each lane's stock version. Equal counts are not enough: an HTTP gateway may
+        // have reported different counts to lane 0 in the meantime, and the counts may since have changed
+        // back.
         self.should_report_usage &= usage != self.reported_usage;
         self.should_report_usage.then_some(usage)
     }

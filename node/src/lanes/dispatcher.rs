@@ -1,6 +1,8 @@
-//! Runs the coordinators of products whose stock is split into lanes, one per shard. A product's coordinator
-//! runs on the leader of lane 0's shard. The dispatcher wakes a coordinator when the product cache shows work
-//! for it, and routes each request for units to the coordinator, on this node or another node.
+//! Runs one coordinator for each product whose stock is split into lanes (one share per shard). The
+//! coordinator moves units between the lanes, and runs on the node that leads lane 0's shard.
+//!
+//! The dispatcher wakes a coordinator when the product cache shows that a lane has changed. When a lane
+//! requests more units, the dispatcher routes the request to the coordinator, on this node or another.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,10 +27,10 @@ use crate::product_cache::ProductCache;
 use crate::replicas::{ReplicaSlot, Replicas};
 use crate::{Node, call};
 
-/// Interval between scans of the product cache. A scan sends nothing for a product that has not changed.
+/// Interval between scans of the product cache. A scan does not wake the coordinator of an unchanged product.
 const SCAN_INTERVAL: Duration = Duration::from_millis(100);
-/// Interval at which the coordinator of a changing product checks the lanes and reports their counts to the
-/// first lane. A check runs sooner if a lane needs it.
+/// Minimum time between the [`CoordinatorJob::Report`] jobs of one product. Such a job checks the lanes and
+/// reports their stock counts to lane 0. If a lane needs work sooner, a check runs without a report.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum coordinators that one scan starts, so that a new leader does not read all its products at once.
 const STARTS_PER_SCAN_MAX: usize = 64;
@@ -41,14 +43,14 @@ pub(crate) struct LaneDispatcher {
     client: LaneClient,
     stats: Arc<LaneStats>,
     coordinators: BTreeMap<ProductId, CoordinatorHandle>,
-    /// The coordinators, and the calls to other nodes.
+    /// The futures of the running coordinators and of the requests that are being forwarded to other nodes.
     tasks: FuturesUnordered<BoxFuture<'static, ()>>,
 }
 
 /// The handle of a coordinator on this node. Dropping the handle stops the coordinator.
 struct CoordinatorHandle {
     jobs: mpsc::Sender<CoordinatorJob>,
-    /// The sum of the lanes' versions when the last report was requested.
+    /// The sum of the lanes' stock versions when the last [`CoordinatorJob::Report`] was sent.
     reported_version: Option<u64>,
     next_report_at: Instant,
 }
@@ -86,7 +88,7 @@ impl LaneDispatcher {
         }
     }
 
-    /// Returns the slot of the shard that has the product's lane 0.
+    /// Returns this node's handles for the shard that has the product's lane 0.
     fn first_lane_slot(&self, product: &ProductId) -> Option<&ReplicaSlot> {
         self.replicas.slot(product.shard(self.shard_count))
     }
@@ -126,12 +128,12 @@ impl LaneDispatcher {
             if handle.reported_version == version {
                 continue;
             }
-            // Every change is followed by a round, which also finds a transfer that an earlier leader
-            // started.
+            // After every change, the coordinator reads all lanes. That also lets it finish any transfer of
+            // units that an earlier leader started.
             if now >= handle.next_report_at && handle.jobs.try_send(CoordinatorJob::Report).is_ok() {
                 (handle.reported_version, handle.next_report_at) = (version, now + REPORT_INTERVAL);
             } else if needs_round(&lanes) {
-                // If the queue is full, the queued jobs cause a round anyway.
+                // If the queue is full, the queued jobs make the coordinator check the lanes anyway.
                 drop(handle.jobs.try_send(CoordinatorJob::Check));
             }
         }
@@ -146,7 +148,7 @@ impl LaneDispatcher {
             }
             return;
         }
-        // A leader's cache has every product of its shard.
+        // This node leads the product's shard, so its cache has the product if it exists.
         let lane_count = self.product_cache.lane_count(&product);
         if pending.request.demand.lane >= lane_count {
             return;
@@ -160,7 +162,7 @@ impl LaneDispatcher {
     }
 }
 
-/// Returns whether a lane is missing, has outdated terms, or is low on units.
+/// Returns whether a lane is missing, has outdated sale terms, or is low on units.
 fn needs_round(lanes: &[Option<Arc<ProductView>>]) -> bool {
     let cached_lanes = || lanes.iter().flatten();
     let terms_versions = || cached_lanes().map(|lane| lane.lane.0.map(|share| share.terms_version));

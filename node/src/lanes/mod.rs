@@ -1,4 +1,4 @@
-//! Coordinates the lanes of a product. A lane is one shard's share of the product's stock (ADR 11).
+//! Coordinates the lanes of a product. A lane is one shard's share of the product's stock.
 //!
 //! Each product with lanes has one coordinator, on the leader of lane 0's shard. The coordinator copies
 //! product edits from lane 0 to the other lanes, moves units between lanes, and proves when the product is
@@ -32,13 +32,15 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause after a request that reached no coordinator.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A lane's request for units, sent to the product's coordinator. The answer is an upper bound on the stock
-/// if the whole product has too few units, and `None` once the lane has enough.
+/// A lane's request for units, sent to the product's coordinator. If the whole product has too few units, the
+/// coordinator replies with an upper bound on the stock. Otherwise it replies `None` once the lane has
+/// enough.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct UnitsRequest {
     product: ProductId,
     demand: LaneDemand,
-    /// Whether the units should stay in the lane for a stock reduction.
+    /// Whether the units must stay in the lane for a short time, because an operator is about to remove them
+    /// from the stock.
     should_keep_units: bool,
 }
 
@@ -60,20 +62,19 @@ pub(crate) struct LanesHandle {
     stats: Arc<LaneStats>,
 }
 
-/// Counts the work of this node's coordinators.
+/// Counts the work of this node's coordinators. In a check, a coordinator tries to prove that its product has
+/// too few units for the waiting requests.
 #[derive(Debug, Default)]
 pub struct LaneStats {
     pub completed_transfers: AtomicU64,
     pub failed_transfers: AtomicU64,
     /// The units of the completed transfers.
     pub transferred_units: AtomicU64,
-    /// Rounds that proved that the product has too few units for a waiting request.
+    /// Checks that proved that the product has too few units for at least one waiting request.
     pub sold_out_checks: AtomicU64,
-    /// Rounds with waiting requests that could not prove the product sold out for any of those requests,
-    /// because it may have enough units.
+    /// Checks that found that the product may have enough units for each waiting request.
     pub in_stock_checks: AtomicU64,
-    /// Rounds with waiting requests that yielded no bound on the stock, because a lane had gained units or
-    /// could not be read.
+    /// Checks that yielded no upper bound on the stock, because a lane had gained units or could not be read.
     pub inconclusive_checks: AtomicU64,
 }
 
@@ -123,7 +124,8 @@ impl Node {
     /// the call. Does nothing if the product is unknown or has no lanes.
     ///
     /// # Errors
-    /// Fails if a lane is not known to be current by `deadline`. The coordinator then updates it later.
+    /// Fails if a lane is not confirmed to be up to date by `deadline`. The coordinator updates that lane
+    /// later.
     pub async fn sync_lanes(&self, product: &ProductId, deadline: Instant) -> Result<(), SubmitError> {
         LaneClient::new(self).sync_terms(product, deadline).await
     }
@@ -132,8 +134,8 @@ impl Node {
     /// next stock adjustment. If the whole product has fewer than `units`, succeeds without moving any.
     ///
     /// # Errors
-    /// Fails if, by `deadline`, the units are neither gathered nor known to be lacking. The product's total
-    /// stock does not change in any case.
+    /// Fails if `deadline` passes before the units are gathered or the product is proved to have too few. The
+    /// product's total stock never changes.
     pub async fn gather_units(
         &self,
         product: &ProductId,
@@ -150,8 +152,8 @@ impl Node {
         timeout_at(deadline, gather).await.map_err(|_| SubmitError::Unavailable)
     }
 
-    /// Reads each of the product's `lane_count` lanes linearizably, though not at one instant. Leaves out a
-    /// lane that does not exist yet.
+    /// Reads the product's `lane_count` lanes. Each read is linearizable, but the reads happen at different
+    /// instants. Leaves out a lane that does not exist yet.
     ///
     /// # Errors
     /// Fails if a lane's shard does not respond by `deadline`.

@@ -1,10 +1,10 @@
-//! Initializes the Raft groups of a new cluster, one per shard. Each group's preferred leader bootstraps it.
-//! After a delay, any of the group's initial ("founding") voters may do so.
+//! Initializes the Raft groups of a new cluster, one per shard. The node that is meant to lead a group (its
+//! preferred leader) bootstraps it. After a delay, any of the group's initial voters may do so.
 //!
-//! An empty node does not imply a new cluster: it may be about to join a running one, or its disk may not be
-//! mounted. A group is therefore bootstrapped only after every configured storage node reports that it
-//! neither has the group nor knows of it. A quorum is not enough: two empty nodes would form a quorum while
-//! the third node, which has all the data, restarts.
+//! A node without data does not imply a new cluster: it may be about to join a running one, or its disk may
+//! not be mounted. A group is therefore bootstrapped only after every node that is configured to store
+//! replicas reports that it neither has the group nor knows of it. A quorum is not enough: two empty nodes
+//! would form a quorum while the third node, which has all the data, restarts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -64,8 +64,8 @@ pub(crate) async fn run(
     stop.run_until_cancelled(bootstrap).await;
 }
 
-/// Runs until every group of which this node is an initial voter exists. Returns `true` if the last of those
-/// groups turned out to exist on a peer.
+/// Runs until every group that has this node as an initial voter exists. Returns `true` if it ends because
+/// peers reported all the remaining groups, and `false` if no group was left to ask the peers about.
 async fn bootstrap_groups(
     config: &Config,
     replicas: &Replicas,
@@ -145,7 +145,7 @@ async fn fetch_statuses(config: &Config, peers: &PeerPool) -> Vec<PeerStatus> {
     futures_util::future::join_all(requests).await.into_iter().flatten().collect()
 }
 
-/// Derives the state of a group that this node lacks from its peers' `statuses`.
+/// Derives the state of `shard`'s Raft group from the peers' `statuses`. This node does not have the group.
 fn group_state(statuses: &[PeerStatus], shard: usize, storage_peers: &BTreeSet<NodeId>) -> GroupState {
     let reports = || statuses.iter().filter_map(|status| Some((status.node, status.shards.get(shard)?)));
     if reports().any(|(_, report)| report.members.is_some()) {

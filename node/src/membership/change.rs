@@ -1,8 +1,8 @@
 //! Replaces one member of a shard's Raft group, one step at a time, on the shard's leader.
 //!
-//! The new node is added as a learner, catches up, copies the journal (the shard's events) and the archive
-//! (the orders of finished sales), and replaces the old voter through joint consensus. Each step depends only
-//! on the logged membership and the request, so any leader can resume at any time.
+//! The new node is added as a learner and catches up with the log. It copies the shard's event files and
+//! archived orders, and then replaces the old voter through joint consensus. Each step depends only on the
+//! logged membership and the request, so any leader can resume at any time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +23,8 @@ use crate::replica::Replica;
 pub(crate) struct NewNodeState {
     /// Whether the new node's own log lists it as a voter.
     pub(crate) is_voter: bool,
-    /// The shard's secret, which is unique to the cluster that created the shard. `None` if not initialized.
+    /// The random secret that the shard got at initialization. It differs between clusters. `None` if the
+    /// node's replica is not initialized.
     pub(crate) secret: Option<[u8; 16]>,
 }
 
@@ -38,7 +39,8 @@ pub(crate) struct MembershipChangeRequest {
     /// Nodes that report a connection to the new node. The new node stays a learner until these nodes include
     /// a quorum of the remaining voters.
     pub(crate) connected_to_new: BTreeSet<NodeId>,
-    /// The new node's existing state, if it was queried. Required to add it to the group.
+    /// The state that the new node already has, if it was queried. The new node is not added until this is
+    /// known.
     pub(crate) new_node_state: Option<NewNodeState>,
 }
 
@@ -92,7 +94,8 @@ pub(crate) async fn take_replacement_step(
 
 /// Checks that the new node has no data from another cluster, by comparing its shard secret with this
 /// cluster's `secret`. Returns the stage to report if the check does not pass. Data from this cluster is
-/// allowed, because the entry that added the node may have been lost in a leader change.
+/// allowed: an earlier leader may have added the node and sent it data, and then lost that membership entry
+/// in a leader change.
 pub(crate) fn check_new_node_state(
     new: NodeId,
     new_node_state: Option<NewNodeState>,
@@ -299,7 +302,8 @@ pub(super) mod tests {
         assert!(matches!(moved, Change(ChangeMembers::SetNodes(_), true, Adding)));
     }
 
-    /// Node 5 was lost while replacing node 2, so some shards have node 5 as a voter and others node 2.
+    /// Node 5 failed permanently while it was replacing node 2. Some shards therefore have node 5 as a voter,
+    /// and others still have node 2.
     #[test]
     fn new_node_replaces_whichever_outgoing_node_is_a_voter() {
         let request = MembershipChangeRequest { outgoing: [OLD, 5].into(), ..request() };

@@ -1,5 +1,5 @@
-//! Validates a requested cluster change and computes the layout (the stored list of nodes and planned shard
-//! moves) that records it. Does no I/O.
+//! Validates a request to add, remove or rebalance nodes, and computes the new cluster layout. The layout is
+//! the stored list of nodes and of planned moves of shard replicas between them. This module does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,10 +11,11 @@ use crate::membership::layout::{ActiveChange, ClusterChange, ClusterLayout, Layo
 use crate::membership::node_reports::{ClusterReport, NodeReport};
 use crate::membership::placement;
 
-/// Returns the layout that starts `request`. `survey` includes the nodes to add.
+/// Returns a layout in which `request` is the change in progress. `cluster_report` must include the reports
+/// of the nodes to add.
 ///
 /// # Errors
-/// Returns the reason for a refusal, and the remedy.
+/// If the request is refused, returns a message with the reason and the remedy.
 pub(crate) fn plan_change(
     current: &ClusterLayout,
     request: &ClusterChange,
@@ -24,8 +25,8 @@ pub(crate) fn plan_change(
     let superseded = take_superseded_change(&mut layout, request, cluster_report)?;
     for (id, node) in &mut layout.nodes {
         if let Some(Ok(report)) = cluster_report.reports.get(id) {
-            // Keep the known address, which has been seen to work. Only the node of a single-node cluster may
-            // have no address.
+            // Keep the stored address, which is known to work. Use the reported address only if none is
+            // stored, which happens only in a single-node cluster.
             let peer =
                 if node.peer_address.is_empty() { &report.node.peer_address } else { &node.peer_address };
             *node = LayoutNode { peer_address: peer.clone(), ..report.node.clone() };
@@ -65,8 +66,8 @@ pub(crate) fn plan_change(
     let moves = voters.into_iter().zip(placement).map(|(from, shard)| PlannedMove { from, to: shard.voters });
     let mut moves = Vec::from_iter(moves);
     for (shard, (planned, members)) in moves.iter_mut().zip(&cluster_report.members).enumerate() {
-        // An operator may have to add a node before a lost node can be removed. An addition therefore skips
-        // the moves that would wait for the lost node.
+        // An operator may have to add a node before an unreachable node can be removed. When adding, leave a
+        // shard where it is if moving it would wait for the unreachable node.
         if matches!(request, ClusterChange::Add { .. })
             && planned.from.len() == planned.to.len()
             && planned.from.intersection(&planned.to).any(|&node| !cluster_report.is_reachable(node))
@@ -78,8 +79,8 @@ pub(crate) fn plan_change(
                 layout.preferred_leaders[shard] = responding;
             }
         }
-        // A superseding change is never refused for unavailable nodes, because the unfinished moves of the
-        // old change must be cleaned up in any case. It waits for those nodes instead.
+        // A request that supersedes an unfinished change is never refused because of unreachable nodes, since
+        // the old change's moves must be cleaned up in any case. The request waits for those nodes instead.
         if !planned.is_complete(members) && !is_superseding {
             check_availability(current, shard, planned, request, cluster_report)?;
         }
@@ -89,9 +90,9 @@ pub(crate) fn plan_change(
     Ok(layout)
 }
 
-/// Takes the change in progress out of `layout` if `request` may supersede it. Only the removal of a joining
-/// or unreachable node may, so that a lost node never blocks the cluster. Refuses any other request while a
-/// change or a node replacement is in progress.
+/// Takes the change in progress out of `layout` if `request` may supersede it. A request may do so only if it
+/// removes a joining or unreachable node, so that a failed node never blocks the cluster. Any other request
+/// is refused while a change or a node replacement is in progress.
 fn take_superseded_change(
     layout: &mut ClusterLayout,
     request: &ClusterChange,
@@ -112,7 +113,7 @@ fn take_superseded_change(
     }
 }
 
-/// Scales back the superseded change if too few storage nodes remain without the `removed` node. First
+/// Scales back the superseded change if, without `removed`, too few nodes remain to store the replicas. First
 /// cancels the removal of nodes that still respond, then lowers the replica count, down to `replicas_min`.
 fn fit_remaining_nodes(
     layout: &mut ClusterLayout,
@@ -169,7 +170,8 @@ fn add_nodes(
     }
 }
 
-/// Refuses a node that belongs to another cluster with the same name. The handshake checks only the name.
+/// Refuses a node that belongs to another cluster with the same name. The connection handshake cannot detect
+/// this, because it compares only cluster names.
 fn check_same_cluster(
     layout: &ClusterLayout,
     id: NodeId,
@@ -178,8 +180,8 @@ fn check_same_cluster(
 ) -> Result<(), String> {
     let (theirs, ours) = (report.members.len(), cluster_report.members.len());
     if theirs != ours {
-        // A member that has connected to the node has also recorded the id of its data directory, so the node
-        // cannot return under the same node id with an empty directory.
+        // A member that has connected to the node remembers which data directory belongs to its node id. The
+        // node therefore needs a new id if it restarts with an empty directory.
         let is_id_used = cluster_report.reports.values().flatten().any(|other| other.connected.contains(&id));
         let suffix = if is_id_used { " and an unused id" } else { "" };
         return Err(format!(
@@ -241,7 +243,7 @@ fn check_counts(
     }
 }
 
-/// Returns advice for dealing with a lost node when the cluster has too few storage nodes to remove it.
+/// Returns advice for dealing with an unreachable node when too few storage nodes would remain without it.
 fn replacement_remedy(node: NodeId) -> String {
     format!(
         "replace it with `flashsale cluster replace --old {node} --new ID --peer HOST:PORT`, or add a storage \
@@ -289,8 +291,9 @@ fn check_availability(
     let lost = current.nodes.keys().copied().filter(|&node| !cluster_report.is_reachable(node));
     let can_remove_all_lost =
         current.storage_nodes(&lost.chain(removed).collect()).len() >= usize::from(current.replica_count);
-    // Removing a lost node is allowed even if a target voter is lost too. Otherwise, neither of two lost
-    // nodes could be removed. The move then waits for the other removals, which must also leave enough nodes.
+    // An unreachable node may be removed even if a target voter is unreachable too. Otherwise, neither of two
+    // failed nodes could be removed. The move then waits until the other node is removed, so enough nodes
+    // must remain after all of these removals.
     let may_wait = can_remove_all_lost && removed.is_some_and(|node| !cluster_report.is_reachable(node));
     match find_unresponsive(&planned.to).filter(|_| !may_wait) {
         Some((node, reason)) => {

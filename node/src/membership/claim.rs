@@ -1,13 +1,13 @@
 //! Keeps a node replacement and a cluster change (add, remove or rebalance) from starting at the same time.
 //!
-//! The two are recorded in different places. A change is stored with the layout (the cluster's list of nodes)
-//! in the register, a versioned value in the state of shard 0. A replacement is stored in each node's
-//! replacement history. A change reads the register first, and the histories afterwards.
+//! The two are recorded in different places. A cluster change is stored with the layout (the cluster's list
+//! of nodes) in a compare-and-set register on shard 0. A replacement is stored in each node's replacement
+//! history. Before it starts, a cluster change reads the register first and the histories afterwards.
 //!
 //! A replacement therefore writes a claim to the register, records its old and new node ids in the histories,
-//! and then releases the claim. Both register writes are compare-and-sets, and both require that no change is
-//! in progress. A change that reads the register before the release either finds the claim or fails its own
-//! compare-and-set. A change that reads it after the release finds the ids in the histories.
+//! and then releases the claim. Both register writes require that no cluster change is in progress. A change
+//! that reads the register before the release either finds the claim or fails its own compare-and-set. A
+//! change that reads the register after the release finds the ids in the histories.
 
 use bincode::{Decode, Encode};
 use engine::ShardId;
@@ -29,7 +29,7 @@ const CLAIM_TTL_MS: u64 = 10_000;
 pub(crate) struct ReplacementClaim {
     pub(crate) old: NodeId,
     pub(crate) new: NodeId,
-    /// The claiming node's wall clock.
+    /// The time of the claim, by the claiming node's wall clock.
     pub(crate) claimed_at_ms: u64,
 }
 
@@ -48,16 +48,16 @@ impl ReplacementClaim {
 }
 
 impl MembershipCoordinator {
-    /// Returns whether a cluster change could be recorded now. While shard 0 has no quorum, a replacement
-    /// repairs the other shards without a claim.
+    /// Returns whether a cluster change could be recorded now. If not, for example because shard 0 has no
+    /// quorum, a replacement needs no claim and can still repair the other shards.
     pub(super) fn can_record_change(&self) -> bool {
         let reachable = self.peers.connected_nodes().into_iter().chain([self.config.node]).collect();
         !self.runs_initial_state_machine() && self.cluster_view.members(ShardId(0)).is_quorum(&reachable)
     }
 
-    /// Writes `claim` to the register, or releases the claim if `claim` is `None`. `validated_layout` is the layout
-    /// against which the replacement was checked. Returns the reason to wait if the write is not known to
-    /// have succeeded.
+    /// Writes `claim` to the register, or releases the claim if `claim` is `None`. `validated_layout` is the
+    /// layout against which the replacement was checked. Returns the reason to wait if the write is not known
+    /// to have succeeded.
     pub(crate) async fn set_claim(
         &self,
         claim: Option<ReplacementClaim>,

@@ -1,9 +1,9 @@
-//! Stores the layout (the cluster's nodes and the change in progress), and drives that change to completion.
-//! The layout is kept in the register, a versioned value in the replicated state of shard 0.
+//! Stores the cluster layout, which lists the nodes and any membership change in progress, and drives that
+//! change to completion. The layout is kept in a compare-and-set register in shard 0's replicated state.
 //!
-//! Every node runs a coordinator, but only the coordinator on shard 0's leader drives changes. It needs no
-//! state of its own: its successor reads the change from the layout, and each shard's progress from that
-//! shard's log.
+//! Every node runs a coordinator, but only the one on shard 0's leader drives changes. A coordinator needs no
+//! state of its own. After a failover, the next one reads the change from the layout, and each shard's
+//! progress from that shard's log.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -35,7 +35,8 @@ use crate::{Config, call};
 
 /// The shard whose register holds the layout.
 const LAYOUT_SHARD: ShardId = ShardId(0);
-/// Number of shards that move at the same time. Each copy competes with sales for disk, network and CPU.
+/// Number of shards that move to other nodes at the same time. Copying a shard competes with sales for disk,
+/// network and CPU.
 const CONCURRENT_MOVES_MAX: usize = 2;
 /// Interval between local checks for a new layout.
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);
@@ -43,13 +44,13 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 const STEP_INTERVAL: Duration = Duration::from_millis(100);
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 const LAYOUT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Timeout for fetching the stages from the driving coordinator. It is short, because a cluster status
-/// request waits for them.
+/// Timeout for fetching each shard's progress from shard 0's leader. It is short, because a cluster status
+/// request waits for the answer.
 const STAGES_TIMEOUT: Duration = Duration::from_millis(500);
-/// Delay after a failure to retire removed nodes.
+/// Delay before retrying after a failure to record the ids of removed nodes as retired.
 const RETIRE_RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// The stage of each shard whose move the driving coordinator has started.
+/// The progress of each shard that has started to move to other nodes, keyed by shard number.
 pub(super) type MoveStages = BTreeMap<u16, ReplaceStage>;
 
 /// Records and carries out cluster changes. Clones share their state.
@@ -62,8 +63,7 @@ pub(crate) struct MembershipCoordinator {
     pub(crate) peers: PeerPool,
     pub(crate) registry: PeerRegistry,
     pub(crate) archive: Archive,
-    /// The layout version whose change this node last drove, and the stages of that change. Initialize it
-    /// with `Default`.
+    /// The layout version of the last change that this node drove, and each shard's progress in that change.
     pub(crate) stages: Arc<Mutex<(u64, MoveStages)>>,
 }
 
@@ -79,6 +79,7 @@ pub(super) struct StoredLayout {
     pub(super) version: u64,
     /// `None` if this cluster has not stored a layout.
     pub(super) layout: Option<ClusterLayout>,
+    /// Set while a node replacement blocks other cluster changes.
     pub(super) claim: Option<ReplacementClaim>,
 }
 
@@ -112,8 +113,8 @@ impl MembershipCoordinator {
         }
     }
 
-    /// Stores `layout` if the register is still at `version`. Returns whether it is known to have been
-    /// stored.
+    /// Stores `layout` if the register is still at `version`. Returns `true` if the write is known to have
+    /// succeeded.
     pub(super) async fn write_layout(
         &self,
         version: u64,
@@ -122,8 +123,8 @@ impl MembershipCoordinator {
         self.write_layout_and_claim(version, Some(layout), None).await
     }
 
-    /// Like [`MembershipCoordinator::write_layout`], but also sets the claim with which a node replacement blocks
-    /// changes.
+    /// Like [`MembershipCoordinator::write_layout`], but also stores `claim`. While a node replacement holds
+    /// a claim, other cluster changes are refused.
     pub(super) async fn write_layout_and_claim(
         &self,
         version: u64,
@@ -160,7 +161,8 @@ impl MembershipCoordinator {
         result.map_err(|error| ChangeError::Unavailable(format!("shard 0, which stores the layout: {error}")))
     }
 
-    /// Decodes a committed register, and passes its layout to the directory, which sends it to all nodes.
+    /// Decodes a committed register value and passes its layout to `cluster_view`, which sends the layout to
+    /// all nodes.
     fn decode_and_publish_layout(&self, register: &CasRegister) -> Result<StoredLayout, ChangeError> {
         let content = (!register.value.is_empty())
             .then(|| codec::decode::<LayoutAndClaim>(&register.value))
@@ -224,9 +226,10 @@ impl MembershipCoordinator {
                 self.decode_and_publish_layout(&register)
             && claim.and_then(ReplacementClaim::conflict_reason).is_none()
         {
-            // Clear the register. It holds either an abandoned claim, or a layout restored from a backup.
-            // That layout is ignored because it has the old cluster name, but it would take effect again if
-            // the data were later restored under that name. A failure is retried at the next check.
+            // Clear the register. It holds either a claim that a node replacement abandoned, or a layout
+            // restored from another cluster's backup. Such a layout is ignored because its cluster name
+            // differs, but it would take effect if the data were later restored under that name. A failed
+            // write is retried at the next check.
             drop(self.write_layout_and_claim(version, None, None).await);
         }
     }
@@ -262,13 +265,14 @@ impl MembershipCoordinator {
         stream::iter(moves).buffer_unordered(CONCURRENT_MOVES_MAX).count().await;
         let mut completed = layout.clone();
         completed.complete_change();
-        // After a failure, the caller finds either a newer layout or this change to drive again.
+        // If the write fails, the loop in `drive_changes` finds a newer layout or drives this change again.
         if self.write_layout(layout.version, &mut completed).await == Ok(true) {
             info!(change = %change.request, "cluster change complete");
         }
     }
 
-    /// Requests steps until the shard's leader confirms the target membership.
+    /// Asks the shard's leader for one membership step after another, until the shard has the voters in
+    /// `planned`.
     async fn move_shard(&self, shard: ShardId, planned: &PlannedMove) {
         loop {
             #[cfg(feature = "injected-bugs")]
@@ -331,7 +335,8 @@ impl MembershipCoordinator {
         }
     }
 
-    /// Returns the stages of the change in layout `version`, or `None` if no coordinator reports them.
+    /// Returns each shard's progress in the change of layout `version`. Returns `None` if shard 0's leader
+    /// does not answer or reports another version.
     pub(super) async fn fetch_stages(&self, version: u64) -> Option<MoveStages> {
         let leader = self.leader(LAYOUT_SHARD)?;
         let (driven_version, stages): (u64, MoveStages) = if leader == self.config.node {

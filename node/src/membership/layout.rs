@@ -1,8 +1,9 @@
-//! The layout: the cluster's nodes and the change in progress. It is stored in the register, a versioned
-//! value in the replicated state of shard 0.
+//! The cluster layout: the cluster's nodes, and any addition, removal or rebalancing that is in progress. It
+//! is stored as a versioned value in the replicated state of shard 0.
 //!
 //! Each shard's Raft log remains the source of that shard's membership. The layout adds what the logs lack:
-//! gateways, zones, the replica count, the preferred leaders, and the target voters of a change.
+//! gateways (nodes without replicas), availability zones, the replica count, the preferred leaders, and the
+//! target voters of a change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -19,7 +20,8 @@ use crate::membership::placement::{self, StorageNodes};
 pub struct ClusterLayout {
     /// The cluster's name. A restored cluster has a new name, so it ignores the layout in its backup.
     pub cluster: String,
-    /// The version of the register, or 0 if no layout is stored and this value comes from `ClusterLayout::derive`.
+    /// The version of the stored layout, or 0 if none is stored and this value comes from
+    /// `ClusterLayout::derive`.
     pub version: u64,
     /// Number of replicas of each shard, once the change in progress is complete.
     pub replica_count: u16,
@@ -31,8 +33,8 @@ pub struct ClusterLayout {
     /// The nodes that were added by completed changes. A request to add such a node again is treated as a
     /// retry, not as reuse of its id.
     pub added: BTreeSet<NodeId>,
-    /// The nodes that have been removed or replaced. Every node that receives this layout retires their ids,
-    /// which can then never be used again.
+    /// The nodes that have been removed or replaced. Every node that receives this layout marks these ids as
+    /// retired, so that they can never be used again.
     pub removed: BTreeSet<NodeId>,
 }
 
@@ -45,7 +47,8 @@ pub struct LayoutNode {
     pub role: Role,
 }
 
-/// A change that an operator requests. `replicas: None` keeps the replica count.
+/// A change to the cluster that an operator requests. If `replicas` is `None`, the replica count stays the
+/// same.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ClusterChange {
     /// Adds the nodes at these peer addresses, and moves their share of the replicas to them.
@@ -60,7 +63,7 @@ pub enum ClusterChange {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ActiveChange {
     pub request: ClusterChange,
-    /// One per shard, in shard order.
+    /// One move for each shard, in shard order.
     pub moves: Vec<PlannedMove>,
     /// The nodes that this change adds, including those of the changes that it superseded.
     pub joining: BTreeSet<NodeId>,
@@ -78,7 +81,7 @@ pub struct PlannedMove {
 }
 
 impl PlannedMove {
-    /// Returns whether the group consists of exactly the target voters.
+    /// Returns whether the shard's Raft group consists of exactly the target voters.
     pub(crate) fn is_complete(&self, members: &Members) -> bool {
         !members.is_joint()
             && members.target_voters() == self.to
@@ -96,7 +99,8 @@ impl ClusterLayout {
     ) -> ClusterLayout {
         let logged = members.iter().flat_map(|members| members.addresses.clone());
         let mut peers: BTreeMap<NodeId, String> = logged.collect();
-        // Any other configured storage node that lacks replicas has yet to be added.
+        // Of the configured storage nodes without replicas, only these are members. The others have yet to be
+        // added to the cluster.
         let initially_empty =
             initially_empty_nodes(&config.storage_nodes(), config.replica_count, config.shard_count, history);
         for (&node, address) in
@@ -203,8 +207,8 @@ fn initially_empty_nodes(
 }
 
 impl ActiveChange {
-    /// Returns the message that refuses another change or a node replacement while this change is in
-    /// progress.
+    /// Returns the error message for an operator who requests another change or a node replacement while this
+    /// change is in progress.
     pub(crate) fn conflict_reason(&self) -> String {
         format!(
             "another change is in progress: run `{}` to wait for it; if it waits for a node that is permanently \
@@ -214,7 +218,7 @@ impl ActiveChange {
     }
 }
 
-/// Formats the command that requests the change.
+/// Formats the change as the CLI command that requests it.
 impl fmt::Display for ClusterChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let replicas = match self {

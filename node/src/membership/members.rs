@@ -6,11 +6,11 @@ use raft::types::StoredMembership;
 use crate::replica::Replica;
 use crate::replicas::Replicas;
 
-/// Updates three things from `stored`: the shard's shared membership, whether the replica serves reads, and
-/// whether it may start elections. Returns whether the replica serves.
+/// Updates three things from `stored`: the node's shared copy of the shard's membership, whether the replica
+/// serves reads, and whether it may start elections. Returns whether the replica serves reads.
 ///
-/// Connecting to new members is left to the cluster directory. It must not happen here, because a learner
-/// replays old memberships, which have outdated addresses and retired nodes.
+/// This function must not connect to new members, because a Raft learner replays old memberships, which have
+/// outdated addresses and removed nodes. The `cluster_view` module connects to them instead.
 pub(crate) fn publish(replicas: &Replicas, replica: &Replica, stored: &StoredMembership) -> bool {
     let Some((members, slot)) = Members::from_log(stored).zip(replicas.slot(replica.shard)) else {
         return false;
@@ -21,8 +21,7 @@ pub(crate) fn publish(replicas: &Replicas, replica: &Replica, stored: &StoredMem
         replica.raft.runtime_config().elect(is_current);
     }
     let is_serving = is_current && members.is_voter(*replica.raft.node_id());
-    // A learner replays old memberships, which must not replace a newer membership that the node has learned
-    // from its peers.
+    // A learner replays old memberships. They must not replace a newer membership that other nodes reported.
     if is_serving || members.log_index >= slot.membership.get().log_index {
         slot.membership.set(members);
     }

@@ -1,5 +1,5 @@
-//! Cluster membership: bootstrap, placement, adding, removing and replacing nodes, and upgrades of the state
-//! machine's logic.
+//! Cluster membership: bootstrapping a cluster, placing replicas on nodes, and adding, removing or replacing
+//! nodes. Also upgrades the shards' state machine version.
 
 pub(crate) mod bootstrap;
 pub(crate) mod change;

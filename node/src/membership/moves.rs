@@ -1,10 +1,10 @@
-//! Moves a shard to the target voters of the cluster change in progress, one step at a time. Runs on the
-//! shard's leader.
+//! Moves a shard's replicas to other nodes when an operator adds a node, removes a node or rebalances the
+//! cluster. Runs on the shard's leader, one step at a time.
 //!
-//! The incoming nodes are added as learners, catch up, and copy the journal (event files) and the archive
-//! (order files). One joint-consensus change then switches to the new voters. Each step depends only on the
-//! logged membership and the layout (the stored list of nodes and planned moves), so any leader can resume at
-//! any time.
+//! The incoming nodes are added as learners, catch up, and copy the shard's event files and archived orders.
+//! One joint-consensus change then switches to the target voters. Each step depends only on the membership in
+//! the Raft log and on the layout (the stored list of nodes and planned moves). Any leader can therefore
+//! resume a move at any time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,10 +22,11 @@ use crate::membership::step::{
 use crate::replica::Replica;
 
 impl MembershipCoordinator {
-    /// Takes the next step of the replica's shard, and returns the resulting stage.
+    /// Takes the next step in moving the shard of `replica`, and returns the stage that the move has reached.
     ///
-    /// The leader reads the target from the layout itself, so a delayed request or a deposed coordinator
-    /// cannot move the shard to the target of an earlier change.
+    /// The node that coordinates the cluster change requests each step, but the target voters are read from
+    /// the stored layout. A delayed request, or a request from a former coordinator, therefore cannot move
+    /// the shard to the target of an earlier change.
     pub(super) async fn take_move_step(&self, replica: &Replica) -> Result<ReplaceStage, ReplaceStage> {
         let view = LeaderView::from_replica(replica, &self.peers)?;
         let stored = self.read_layout().await.map_err(|error| ReplaceStage::Waiting(error.to_string()))?;
@@ -50,7 +51,8 @@ impl MembershipCoordinator {
                 check_files_copied(replica, &self.peers, &self.archive, node).await?;
             }
         }
-        // The checks take time. A step of a newer change may have reported this shard as done meanwhile.
+        // The checks above take time. Meanwhile, a newer cluster change may have started and reported this
+        // shard as done. So stop if the layout has changed.
         if self.cluster_view.layout().is_some_and(|newest| newest.version > layout.version) {
             return Err(outdated());
         }
@@ -58,10 +60,11 @@ impl MembershipCoordinator {
         Ok(view.take_step(replica, next_step, successors).await)
     }
 
-    /// Checks that each `incoming` node and each other `target` voter have connected to each other. On
-    /// connecting, a node records the id of its peer's data directory, so that it can later detect that the
-    /// peer lost its data. A quorum is not enough: a voter that was down would trust the first id that it
-    /// sees, and could form a quorum with a node that has lost its data in the meantime.
+    /// Checks that each `incoming` node is connected, in both directions, to every other `target` voter.
+    ///
+    /// On connecting, a node records the id of its peer's data directory. If that id changes later, the peer
+    /// has lost its data. Connections to a quorum are not enough: a voter that missed the first id could not
+    /// detect the loss, and could form a quorum with the peer that lost its data.
     pub(crate) async fn check_connections(
         &self,
         target: &BTreeSet<NodeId>,
@@ -106,8 +109,8 @@ fn next_step(
     if !unplanned_learners.is_empty() {
         return add(ChangeMembers::RemoveNodes(unplanned_learners));
     }
-    // A cluster that started as a single node may have logged no address, or an address that other nodes
-    // cannot reach.
+    // A cluster that started as a single node may have no address in its Raft log, or an address that other
+    // nodes cannot reach. Always fill in an empty address. Replace any other only if the voters are changing.
     let is_outdated = |logged: &String, address: &String| {
         logged != address && (logged.is_empty() || voters != target_voters)
     };

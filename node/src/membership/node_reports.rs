@@ -1,4 +1,4 @@
-//! Collects a report from each node. A cluster change is validated and planned from these reports.
+//! Collects each node's view of the cluster. These reports are used to validate and plan membership changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,18 +24,18 @@ pub(crate) struct NodeReport {
     pub(crate) node: LayoutNode,
     pub(crate) connected: BTreeSet<NodeId>,
     pub(crate) replacements: ReplacementHistory,
-    /// The newest membership of each shard that the node knows.
+    /// For each shard, the newest Raft membership that the node knows.
     pub(crate) members: Vec<Members>,
-    /// The version of the newest layout (the stored list of nodes) that the node knows, or 0 if it knows
+    /// The version of the newest cluster layout (the stored list of nodes) that the node knows, or 0 for
     /// none.
     pub(crate) layout_version: u64,
 }
 
 #[derive(Debug)]
 pub(crate) struct ClusterReport {
-    /// The newest membership of each shard that a member reported.
+    /// For each shard, the newest Raft membership that any member reported.
     pub(crate) members: Vec<Members>,
-    /// The union of the members' replacement histories.
+    /// All node replacements that any member knows of.
     pub(crate) replacements: ReplacementHistory,
     /// The report of each queried node, or why there is none.
     pub(crate) reports: BTreeMap<NodeId, Result<NodeReport, String>>,
@@ -77,8 +77,8 @@ impl MembershipCoordinator {
         decode_report(self.peers.call(node, 0, call::NODE_PLACEMENT_INFO, Bytes::new(), deadline).await)
     }
 
-    /// Queries the `members`, and the `newcomers` at their addresses. The reports of newcomers are not
-    /// merged, because they may describe another cluster.
+    /// Fetches the reports of `members` and of `joining_nodes`, which maps node ids to addresses. Only the
+    /// members' reports go into the merged fields, because a joining node may describe another cluster.
     pub(super) async fn collect_cluster_report(
         &self,
         members: impl Iterator<Item = NodeId>,
@@ -118,8 +118,8 @@ impl MembershipCoordinator {
         )
     }
 
-    /// Calls a node that is not a member and may still be refused. The call leaves no stored address, open
-    /// connection or record of the peer's identity on either node.
+    /// Calls a node that has not been accepted into the cluster yet. The call leaves no stored address, open
+    /// connection or record of the other side's identity on either node.
     pub(super) async fn call_joining_node(
         &self,
         node: NodeId,

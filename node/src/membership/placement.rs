@@ -25,8 +25,8 @@ pub(crate) fn plan_initial(nodes: &StorageNodes, replicas: u16, shards: u16) -> 
     plan(&Vec::from_iter(leaders.map(|&leader| BTreeSet::from([leader]))), nodes, replicas)
 }
 
-/// Returns a balanced placement on `nodes` that is close to the `current` voters of each shard. `replicas` is
-/// capped at the number of nodes. Without nodes, the result is empty.
+/// Returns a balanced placement on `nodes` that is close to the `current` voters of each shard. The number of
+/// replicas per shard is capped at the number of nodes. Without nodes, the result is empty.
 pub(crate) fn plan(current: &[BTreeSet<NodeId>], nodes: &StorageNodes, replicas: u16) -> Vec<ShardPlacement> {
     if nodes.is_empty() {
         return Vec::new();
@@ -70,9 +70,9 @@ struct Planner {
 }
 
 impl Planner {
-    /// Returns the shard's leader in round-robin order. Where the planner has a choice, it places a replica
-    /// on that node, so that consecutive shards get different leaders. This spreads the load of a product
-    /// whose stock is split over consecutive shards (lanes).
+    /// Returns the node that would lead `shard` if the nodes took turns. The planner prefers to place a
+    /// replica on that node, so that consecutive shards get different leaders. This spreads the load of a
+    /// product whose stock is split over consecutive shards.
     fn round_robin_leader(&self, shard: usize) -> usize {
         shard % self.zones.len()
     }
@@ -175,7 +175,7 @@ struct Assignment {
     loads: Vec<usize>,
 }
 
-/// Reassigns `shard` from one node to another.
+/// The transfer of `shard` from one node to another.
 #[derive(Clone, Copy)]
 struct Reassignment {
     shard: usize,
@@ -200,10 +200,11 @@ impl Assignment {
         self.loads[node] -= 1;
     }
 
-    /// Evens out the loads. `cost(shard, its nodes, from, to)` ranks a handover, or forbids it with `None`.
+    /// Evens out the number of shards per node. `cost(shard, shard_nodes, from, to)` returns the cost of a
+    /// reassignment, or `None` to forbid it.
     fn balance<C: Ord>(&mut self, cost: impl Fn(usize, &[usize], usize, usize) -> Option<C>) {
-        // A node that cannot shed load now never can, because later chains start at nodes whose load is no
-        // higher.
+        // A node that cannot give away a shard is dropped from the candidates for good. Later reassignments
+        // cannot change that, because they start at nodes whose load is no higher.
         let mut candidate_sources = BTreeSet::from_iter(0..self.loads.len());
         while let Some(&source) = candidate_sources.iter().min_by_key(|&&node| Reverse(self.loads[node])) {
             let chain = self.find_chain(source, &cost);
@@ -217,9 +218,9 @@ impl Assignment {
         }
     }
 
-    /// Returns a shortest chain of handovers from `source` to the least loaded node that it can reach.
+    /// Returns a shortest chain of reassignments from `source` to the least loaded node that it can reach.
     /// Returns an empty chain unless that node has at least two shards fewer than `source`. Chains are needed
-    /// because zones and voter sets can forbid a direct handover.
+    /// because zones and voter sets can forbid a direct reassignment.
     fn find_chain<C: Ord>(
         &self,
         source: usize,

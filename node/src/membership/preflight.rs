@@ -1,5 +1,7 @@
-//! Collects member status before node `new` replaces node `old`, and decides which shards can proceed. The
-//! outgoing nodes are `old` and any node that `old` had not finished replacing.
+//! Collects the members' status before node `new` replaces node `old`, and decides which shards can proceed.
+//!
+//! The nodes to remove are called outgoing. They are `old` and, if `old` was itself still replacing another
+//! node, that node too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +14,7 @@ use crate::Node;
 use crate::membership::layout::ClusterLayout;
 use crate::membership::status::{self, PeerStatus, STATUS_TIMEOUT, StatusRequest};
 
-/// Merged view of the cluster before a replacement step.
+/// The state of the cluster before a step of a node replacement, merged from the responses of its members.
 #[derive(Debug, Default)]
 pub(crate) struct ReplacementPreflight {
     /// Newest reported membership of each shard.
@@ -31,7 +33,7 @@ struct MemberView {
 }
 
 impl Node {
-    /// Queries every voter except `new` and the nodes that it replaces.
+    /// Requests the status of every voter except `new` and the nodes that `new` replaces.
     pub(crate) async fn run_replacement_preflight(&self, old: NodeId, new: NodeId) -> ReplacementPreflight {
         let replacements = self.registry.replacements();
         let mut skipped = replacements.nodes_to_remove(old, new).unwrap_or_default();
@@ -118,8 +120,8 @@ impl ReplacementPreflight {
         Ok(outgoing)
     }
 
-    /// Refuses a replacement that conflicts with the `layout` (the cluster's nodes and the change in
-    /// progress), or that no shard could complete.
+    /// Refuses a replacement if a cluster change (adding, removing or rebalancing nodes) is in progress, if
+    /// `new` is already a member, or if `old` has the only replica of a shard.
     pub(crate) fn check_layout(
         &self,
         layout: Option<&ClusterLayout>,
@@ -181,7 +183,7 @@ impl ReplacementPreflight {
         self.members.iter().map(blocker).collect()
     }
 
-    /// Returns the first reason to wait if no unfinished shard can proceed.
+    /// If every unfinished shard must wait, returns the first such shard's reason. Otherwise returns `None`.
     pub(crate) fn wait_reason_if_all_blocked(
         &self,
         outgoing: &BTreeSet<NodeId>,

@@ -1,9 +1,10 @@
-//! Replaces a member of a running cluster in the Raft group of every shard that it holds.
+//! Replaces a node of a running cluster with a new node, in the Raft group of every shard that the old node
+//! holds.
 //!
-//! The node that receives the request asks each shard's leader to take the next step and reports what
-//! remains. Before the first step, the reachable members persist the replacement history, which records which
-//! node replaces which. Steps depend only on that history and the shard memberships, so the request can be
-//! repeated on any member until the replacement is done.
+//! The node that receives the request asks each shard's leader to take the next step of the membership
+//! change, and reports what remains. Before the first step, the reachable members persist the replacement
+//! history, which records which node replaces which. Steps depend only on that history and the shard
+//! memberships, so the request can be repeated on any member until the replacement is done.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -45,9 +46,10 @@ pub struct NodeReplacement {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplaceProgress {
     pub is_done: bool,
-    /// Stage of every shard of the old node.
+    /// How far the replacement has progressed in each shard of the old node.
     pub shards: Vec<(ShardId, ReplaceStage)>,
-    /// Reason for waiting before the first shard starts or after the last one finishes.
+    /// Why the replacement is waiting, if it waits before the first shard starts or after the last one
+    /// finishes.
     pub wait_reason: Option<String>,
 }
 
@@ -104,7 +106,7 @@ impl Node {
             }
             if !self.config.members.contains_key(&new) {
                 self.peers.set_address(new, &replacement.address);
-                // Connecting fails only during shutdown.
+                // Connecting fails only during shutdown, so the error is ignored.
                 drop(self.peers.connect_all());
             }
             blockers = preflight.wait_reasons(&outgoing, new);
@@ -143,8 +145,8 @@ impl Node {
         let all_done = shards.iter().all(|(_, stage)| *stage == ReplaceStage::Done);
         let mut wait_reason = None;
         if all_done {
-            // Update the layout (the stored list of nodes) before retiring the old node. Other cluster
-            // changes are refused only until that node is retired, and must not start from the old layout.
+            // Update the layout (the stored list of nodes) before retiring the old node. Retiring it unblocks
+            // other cluster changes, and they must not start from the old layout.
             wait_reason = match self.coordinator.record_replacement(replacement, &outgoing).await {
                 Ok(()) => self.retire_nodes(&preflight, outgoing, new, deadline).await,
                 Err(error) => Some(error.to_string()),
@@ -173,7 +175,8 @@ impl Node {
             self.coordinator.call_joining_node(*new, address, call::NODE_STATUS, body, deadline).await;
         let response = response.map_err(|error| refuse(error.to_string()))?;
         let status = codec::decode::<PeerStatus>(&response).map_err(|error| refuse(error.to_string()))?;
-        // A configured address takes precedence, so it must work too.
+        // If this node's configuration has another address for the new node, connections use that address, so
+        // check it too.
         if self.config.members.get(new).is_some_and(|configured| configured != address) {
             let fetched = status::fetch_status(&self.peers, *new, request, deadline).await;
             fetched.map_err(|error| refuse(error.to_string()))?;
@@ -202,8 +205,8 @@ impl Node {
         Ok(new_node_states)
     }
 
-    /// Rejects a new node that has another cluster's data, before the replacement is recorded. Each shard's
-    /// leader repeats the check, because the local replica may not be initialized yet.
+    /// Rejects a new node that has another cluster's data, before the replacement is recorded. This check can
+    /// miss such data if the local replica is not initialized yet, so each shard's leader repeats it.
     async fn check_new_node_states(
         &self,
         new: NodeId,
@@ -222,8 +225,8 @@ impl Node {
         Ok(())
     }
 
-    /// Like [`Node::record_start`], but prevents a cluster change from starting at the same time; see
-    /// [`super::claim`].
+    /// Like [`Node::record_start`], but prevents another cluster change (add, remove or rebalance) from
+    /// starting at the same time; see [`super::claim`].
     async fn start_exclusively(
         &self,
         replacement: &NodeReplacement,
@@ -251,8 +254,8 @@ impl Node {
     /// Persists the replacement on the new node, then on each responding member in id order. Returns the
     /// reason to wait if a node fails to persist it.
     ///
-    /// The fixed order resolves conflicts between concurrent replacements. If they add the same node, the
-    /// first to reach that node wins. Otherwise, the first to reach a member that both must update wins.
+    /// The fixed order resolves conflicts between two concurrent replacements. If both add the same node, the
+    /// one that reaches that node first wins. Otherwise, the one that first reaches a member they share wins.
     async fn record_start(
         &self,
         replacement: &NodeReplacement,

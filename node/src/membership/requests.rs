@@ -1,5 +1,5 @@
-//! Records cluster changes and node replacements in the layout (the list of nodes that shard 0 stores), and
-//! reports their progress. Runs on any node.
+//! Records cluster changes and node replacements in the cluster layout, and reports their progress. The
+//! layout is the list of the cluster's nodes, and shard 0 stores it. This code can run on any node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,8 +21,8 @@ use crate::membership::replace::NodeReplacement;
 
 /// Maximum attempts to plan a request while concurrent requests keep changing the layout.
 const ATTEMPTS_MAX: usize = 3;
-/// Timeout for reading the layout during a node replacement. It is short, to leave most of the call's time
-/// for the membership steps.
+/// Timeout for reading the layout during a node replacement. It is short, so that most of the replacement
+/// request's time is left for changing the shards' Raft memberships.
 const REPLACEMENT_READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub struct ChangeProgress {
     pub change: Option<ClusterChange>,
     /// The shards whose voters change. Empty once the change is complete.
     pub moves: Vec<ShardMove>,
-    /// Reason for waiting that does not belong to one of the `moves`.
+    /// Why the change is waiting, if the cause is not one of the shards in `moves`.
     pub wait_reason: Option<String>,
 }
 
@@ -54,8 +54,9 @@ pub enum ChangeError {
 }
 
 impl Node {
-    /// Records `request`, which the cluster then carries out by itself, or reports its progress if it is
-    /// already recorded. A dry run only validates and plans. Cancel safe.
+    /// Records `request` in the layout. The cluster then carries out the change in the background. If the
+    /// request is already recorded, reports its progress. A dry run only validates and plans. This method is
+    /// cancel safe.
     ///
     /// # Errors
     /// See [`ChangeError`].
@@ -67,8 +68,10 @@ impl Node {
         Box::pin(self.coordinator.submit_change(request, is_dry_run)).await
     }
 
-    /// Returns the newest layout that this node knows, and the progress of its change. Needs no quorum. For
-    /// nodes that respond, the result has the zone and role that they report now; the stored layout adopts
+    /// Returns the newest layout that this node knows, and the progress of any change under way. Needs no
+    /// quorum.
+    ///
+    /// Each node that responds appears with the zone and role that it reports now. The stored layout adopts
     /// those values only with the next change.
     ///
     /// # Errors
@@ -113,7 +116,8 @@ impl MembershipCoordinator {
             let (mut layout, members) = match self.query_nodes_and_plan(stored.layout.as_ref(), request).await
             {
                 Ok(planned) => planned,
-                // The nodes' reports may already show the effects of a concurrent request.
+                // A concurrent request changed the layout. Planning may have failed only because the nodes
+                // already show that change, so try again.
                 Err(_) if self.read_layout().await?.version != stored.version => continue,
                 Err(error) => return Err(error),
             };
@@ -146,7 +150,8 @@ impl MembershipCoordinator {
         Err(ChangeError::Unavailable("other requests keep changing the layout; retry".to_owned()))
     }
 
-    /// Returns the layout that starts `request`, and the memberships that it was planned on.
+    /// Plans `request`. Returns the new layout with the change in progress, and each shard's Raft membership
+    /// at the time of planning.
     async fn query_nodes_and_plan(
         &self,
         stored: Option<&ClusterLayout>,
@@ -159,7 +164,8 @@ impl MembershipCoordinator {
         let current = stored.cloned().unwrap_or_else(|| {
             let members = self.known_members();
             let mut derived = self.derive_layout(&members);
-            // Without a stored layout, only this node's configuration says that an empty node is a member.
+            // No layout is stored, so a node without replicas is listed only because this node's
+            // configuration names it. If the request adds such a node, treat it as new.
             let holds_replicas = |node| members.iter().any(|members| members.contains(node));
             derived.nodes.retain(|&node, _| holds_replicas(node) || !joining_nodes.contains_key(&node));
             derived
@@ -181,7 +187,7 @@ impl MembershipCoordinator {
     }
 
     /// Returns the stored layout. If shard 0 is unavailable, returns the newest layout that this node knows,
-    /// because a replacement must still be able to repair the other shards.
+    /// so that a failed node can still be replaced in the other shards.
     pub(super) async fn layout_for_replacement(&self) -> Option<ClusterLayout> {
         if self.runs_initial_state_machine() {
             return None;
@@ -192,7 +198,8 @@ impl MembershipCoordinator {
         }
     }
 
-    /// Records a replacement that is complete in every shard, if the cluster has stored a layout.
+    /// Records a node replacement in the layout, after every shard has completed it. Does nothing if the
+    /// cluster has no stored layout.
     pub(super) async fn record_replacement(
         &self,
         replacement: &NodeReplacement,
@@ -223,8 +230,7 @@ impl MembershipCoordinator {
             .ok_or_else(|| ChangeError::Unavailable("the layout changed concurrently".to_owned()))
     }
 
-    /// Returns whether shard 0 still runs the first version of the state machine rules, which cannot store a
-    /// layout.
+    /// Returns whether shard 0 still runs the first state machine version, which cannot store a layout.
     pub(super) fn runs_initial_state_machine(&self) -> bool {
         self.replicas
             .slots()

@@ -1,5 +1,4 @@
-//! Activates a new state machine version (a version of the state machine's logic) in a shard once every member
-//! supports it.
+//! Activates a new version of a shard's state machine once every member of the shard supports that version.
 //!
 //! A leader that supports a newer version queries the other members and commits the activation to the log.
 //! After that, older releases cannot continue, because their state would diverge.
@@ -24,14 +23,15 @@ use crate::shard::clock::ClockReading;
 use crate::shard::reply::ReplyTo;
 use crate::shard::request::{LeaderReply, LeaderRequest, ShardOp};
 
-/// Backoff between retries of an activation. It starts low so that a new cluster activates its rules at once.
+/// The initial delay between upgrade attempts. It is short so that a new cluster, whose shards start at
+/// version 1, upgrades at once.
 const BACKOFF_MIN: Duration = Duration::from_millis(25);
 const BACKOFF_MAX: Duration = Duration::from_secs(2);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Upgrades every shard that this node leads as soon as possible, until `stop` is cancelled.
-/// `max_state_machine_version` is this node's newest state machine version. No requests are sent for a shard that already
-/// runs it.
+/// `max_state_machine_version` is the newest version that this node supports. No requests are sent for a
+/// shard that already runs that version.
 pub(crate) async fn run(
     replicas: Replicas,
     peers: PeerPool,
@@ -44,8 +44,8 @@ pub(crate) async fn run(
     .await;
 }
 
-/// Returns once the shard runs version `max_state_machine_version`. Tries to activate it whenever this node leads the
-/// shard.
+/// Tries to activate `max_state_machine_version` whenever this node leads the shard. Returns once the shard
+/// runs that version.
 async fn upgrade(replica: Arc<Replica>, peers: &PeerPool, max_state_machine_version: u16) {
     let (mut leader_info, mut backoff) = (replica.leader_info.clone(), BACKOFF_MIN);
     while leader_info.wait_for(Option::is_some).await.is_ok()
@@ -101,8 +101,9 @@ async fn activate(replica: &Replica, version: u16) {
         op: ShardOp::Command(Command::UpgradeStateMachine(UpgradeStateMachine { version }), None),
         leader_term: leader_info.leader_term,
         sent_at: leader_info.clock.now(ClockReading::now()),
-        // No deadline: older releases exit when they reach this entry, even if it has expired. With a
-        // deadline, they could exit although the version was never activated.
+        // Set no deadline. A node with an older release exits when it reaches this log entry, even if the
+        // entry has expired. With a deadline, such a node could exit although the version was never
+        // activated.
         not_after: UnixMillis::NEVER,
     };
     let (reply_to, response) = ReplyTo::local();

@@ -1,4 +1,4 @@
-//! Node status RPC and the cluster topology built from it.
+//! The RPC by which a node reports its status to a peer, and the cluster topology built from those reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct StatusRequest {
-    /// Whether to include each shard's secret, which costs one query to each shard's actor.
+    /// Whether to include each shard's random hashing secret. Reading the secrets costs one query per shard.
     pub(crate) include_secrets: bool,
 }
 
@@ -33,7 +33,7 @@ pub(crate) struct PeerStatus {
     pub(crate) http_address: String,
     /// Currently connected peers.
     pub(crate) connected: BTreeSet<NodeId>,
-    /// Replacements and retired ids known to the node.
+    /// The node replacements and the retired node ids that this node knows of.
     pub(crate) replacements: ReplacementHistory,
     /// Status of every shard, in shard order.
     pub(crate) shards: Vec<PeerShardStatus>,
@@ -42,11 +42,11 @@ pub(crate) struct PeerStatus {
 /// A node's view of one shard.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct PeerShardStatus {
-    /// Membership of the shard's Raft group, or `None` if the node has no initialized replica and has not
-    /// heard of the group. Empty if the node knows only that the group exists.
+    /// Membership of the shard's Raft group. It is `None` if the node has no initialized replica and has not
+    /// heard of the group. It is empty if the node knows only that the group exists.
     pub(crate) members: Option<Members>,
-    /// The shard's secret, which is unique to the cluster that created the shard. `None` if it was not
-    /// requested or the shard is not initialized.
+    /// The shard's random hashing secret. It differs between clusters, so it identifies the cluster that
+    /// created the shard. `None` if the secret was not requested or the shard is not initialized.
     pub(crate) secret: Option<[u8; 16]>,
 }
 
@@ -125,8 +125,9 @@ async fn shard_status(
             secret: None,
         };
     };
-    // The membership is published after Raft has logged it, so ask Raft too. Wrongly reporting no group would
-    // let other nodes bootstrap a second group for the shard. A group that has stopped counts as initialized.
+    // `is_known` can lag behind the Raft log, so also ask Raft whether the group exists. Wrongly reporting no
+    // group would let other nodes bootstrap a second group for the shard. For the same reason, assume that
+    // the group exists if Raft has stopped and cannot answer.
     let has_group = is_known || replica.raft.is_initialized().await.unwrap_or(true);
     let members = has_group
         .then(|| Some(slot.membership.get()).filter(is_logged).or(known_members).unwrap_or_default());

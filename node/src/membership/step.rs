@@ -1,4 +1,5 @@
-//! Carries out one step of a node replacement or a shard move, on the shard's leader.
+//! Carries out one step of replacing a node or of moving a replica to another node. Runs on the shard's
+//! leader.
 
 use std::collections::BTreeSet;
 
@@ -97,7 +98,8 @@ impl LeaderView {
     }
 }
 
-/// Checks that `node` has copied the replica's journal and archive. If not, the error is the stage to report.
+/// Checks that `node` has copied the replica's event and order files. If not, the error is the stage to
+/// report.
 pub(super) async fn check_files_copied(
     replica: &Replica,
     peers: &PeerPool,

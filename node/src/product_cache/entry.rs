@@ -1,5 +1,5 @@
-//! A cached product: the part that each shard holds, and the merged product that readers see. A product has
-//! several parts if its stock is split into lanes, one per shard.
+//! One product in the node's cache. A product's stock can be split over several shards, and each shard's
+//! share is called a lane. The cache keeps each shard's part, and the merged product that readers see.
 
 use std::sync::Arc;
 
@@ -10,7 +10,8 @@ use smallvec::SmallVec;
 
 #[derive(Default)]
 pub(super) struct CachedProduct {
-    /// The merged product. `None` until lane 0, which has the sale terms, has reached this cache.
+    /// The merged product. `None` until lane 0 has reached this cache, because lane 0 supplies the price and
+    /// the other sale terms.
     pub(super) merged: Option<Arc<ProductView>>,
     /// One per shard, in no particular order.
     pub(super) shard_parts: SmallVec<[ShardProductPart; 1]>,
@@ -20,8 +21,8 @@ pub(super) struct CachedProduct {
 #[derive(Clone, Encode, Decode)]
 pub(super) struct ShardProductPart {
     pub(super) shard: ShardId,
-    /// A log index at which the shard had this state. It is at or after the index of the part's last change,
-    /// and can differ between nodes.
+    /// A log index at which the shard had this state of the product. The index is that of the last change or
+    /// a later one, so it can differ between nodes.
     pub(super) changed_at_index: u64,
     pub(super) view: Arc<ProductView>,
     pub(super) sales_stats: Option<SalesStats>,

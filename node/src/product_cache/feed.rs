@@ -1,4 +1,5 @@
-//! Copies a shard's part of the cache to another node, as pages of what changed after a log index.
+//! Copies one shard's products from this node's product cache to another node. The copy is sent as pages of
+//! the products that changed after a given log index.
 //!
 //! Log indexes and product ids mean the same on every replica. The sending node (the source) therefore keeps
 //! no state for the receiving node (the reader), and a reader can switch to another source between any two
@@ -25,7 +26,7 @@ const PAGE_SCANNED_PRODUCTS_MAX: usize = 8_192;
 const PAGE_PRODUCTS_MAX: usize = 2_048;
 /// Approximate maximum size of a page. The product that reaches this size is the last on the page.
 const PAGE_BYTES: usize = 1 << 20;
-/// How long after a request for changed reservations the replica keeps collecting them.
+/// How long the replica keeps collecting the ids of changed reservations after a reader last asked for them.
 const RESERVATION_COLLECTION_PERIOD: Duration = Duration::from_secs(5);
 
 /// A shard's values that do not belong to any product, as of one log index.
@@ -58,15 +59,15 @@ pub(crate) struct ChangesPage {
     pub(crate) reservations: Option<Vec<ReservationId>>,
 }
 
-/// How far the cache has followed a shard, and the shard's latest changes.
+/// The log index up to which the cache reflects a shard, and the shard's latest changes.
 #[derive(Default)]
 pub(super) struct ShardChangeFeed {
     /// The cache has every change up to this summary's index.
     summary: watch::Sender<ShardSummary>,
-    /// The highest [`ShardProductPart::changed_at`] of the shard.
+    /// The highest [`ShardProductPart::changed_at_index`] of the shard.
     last_changed_index: u64,
-    /// `None` until another node first requests changes. If every node holds every shard, it is never
-    /// maintained.
+    /// `None` until another node first requests changes. That never happens if every node has a replica of
+    /// every shard.
     recent_products: Option<RecentProducts>,
     /// Every reservation that changed after `reservations_since`, with the log index, oldest first.
     reservations: VecDeque<(u64, ReservationId)>,
@@ -74,7 +75,7 @@ pub(super) struct ShardChangeFeed {
     collect_reservations_until: Option<Instant>,
 }
 
-/// Every product whose [`ShardProductPart::changed_at`] is after `since`.
+/// Every product whose [`ShardProductPart::changed_at_index`] is after `since_index`.
 struct RecentProducts {
     since_index: u64,
     changed_at: BTreeMap<ProductId, u64>,
@@ -95,7 +96,8 @@ impl ShardChangeFeed {
         }
     }
 
-    /// Records that the cache has every change up to `summary`, unless it is already further.
+    /// Records that the cache has every change up to `summary`. Does nothing unless `summary` is newer than
+    /// the current one.
     pub(super) fn advance(&mut self, summary: ShardSummary, reservations: Option<Vec<ReservationId>>) {
         let (previous, index) = (*self.summary.borrow(), summary.applied_index);
         if index <= previous.applied_index {
@@ -112,7 +114,8 @@ impl ShardChangeFeed {
             None if summary.event_sequence == previous.event_sequence => {}
             None => (self.reservations, self.reservations_since) = (VecDeque::new(), index),
         }
-        // Skips the cost of a notification if there is no subscriber. Subscribing takes the cache's lock.
+        // Skip the cost of a notification if there is no subscriber. None can appear meanwhile, because
+        // subscribing takes the cache's lock, which the caller holds.
         let has_subscribers = self.summary.receiver_count() > 0;
         self.summary.send_if_modified(|current| {
             *current = summary;
@@ -134,7 +137,7 @@ impl ShardChangeFeed {
 }
 
 impl ProductCache {
-    /// Returns the state of `shard` up to which the cache has every change.
+    /// Returns the summary of `shard` at the log index up to which the cache has every change.
     pub(crate) fn summary(&self, shard: ShardId) -> ShardSummary {
         self.read().feeds.get(&shard).map(|feed| *feed.summary.borrow()).unwrap_or_default()
     }
@@ -215,7 +218,8 @@ impl ProductCache {
         let has_parts = !page.parts.is_empty();
         let mut state = self.write();
         for part in page.parts {
-            // Ignore whether the product just became frozen: the nodes with a replica of its shard log that.
+            // Do not log a product that was just taken off sale for inconsistent counts (frozen). The nodes
+            // with a replica of its shard log that.
             state.insert(part, false);
         }
         if let Some(summary) = completed {

@@ -1,8 +1,8 @@
 //! Node-local, possibly stale cache of all products, for reads that do not need the leader.
 //!
-//! A shard's products come from its local replica. Without a local replica, the `mirror` module copies them
-//! from another node. Both write while a replica moves to or from this node, so every write carries the log
-//! index of its data, and older data never replaces newer data.
+//! A shard's products come from its local replica. Without a local replica, the `remote_cache` module copies
+//! them from another node. While a replica moves to or from this node, both sources write to the cache. Every
+//! write therefore carries the Raft log index of its data, and older data never replaces newer data.
 
 mod entry;
 mod feed;
@@ -22,12 +22,12 @@ use self::feed::ShardChangeFeed;
 pub(crate) use self::feed::{ChangesPage, ChangesRequest, ShardSummary};
 use crate::changes::ChangeTracker;
 
-/// Product views by id. A product whose stock is split over shards (lanes) appears as one product. A read is
-/// one lookup under a read lock.
+/// Product views by id. A read is one lookup under a read lock. A product's stock can be split into lanes,
+/// one per shard. The cache merges the lanes into one view.
 #[derive(Default)]
 pub struct ProductCache {
     state: RwLock<CacheState>,
-    /// Whether any product has lanes. If none has, reservation and purchase requests need not take the lock.
+    /// Whether any product has more than one lane. While this is false, `lane_count` skips the lock.
     has_lanes: AtomicBool,
     changes: ChangeTracker,
 }
@@ -46,14 +46,14 @@ pub(crate) struct ReplicaUpdate {
     pub(crate) summary: ShardSummary,
     pub(crate) views: Vec<ProductView>,
     pub(crate) sales_stats: Vec<(ProductId, SalesStats)>,
-    /// The reservations that changed, if the replica collected them for other nodes.
+    /// The reservations that changed. It is `None` unless the replica collects them for other nodes.
     pub(crate) reservations: Option<Vec<ReservationId>>,
     /// Whether the replica loaded a snapshot. The update then lists all products and all sales statistics.
     pub(crate) is_snapshot: bool,
 }
 
 pub(crate) struct UpdateResult {
-    /// The products that were just frozen for inconsistent stock.
+    /// The products whose sale was just frozen (stopped) because their stock counts are inconsistent.
     pub(crate) newly_frozen: Vec<ProductId>,
     /// Whether another node needs [`ReplicaUpdate::reservations`], to stream changes to its clients.
     pub(crate) wants_reservations: bool,
@@ -101,7 +101,8 @@ impl ProductCache {
         }
     }
 
-    /// Counts the products that are frozen for inconsistent stock, in each shard that has any. O(products).
+    /// Counts, per shard, the products whose sale is frozen because of inconsistent stock. Omits shards that
+    /// have none. Scans all products.
     pub fn frozen_counts(&self) -> BTreeMap<ShardId, u64> {
         let mut counts = BTreeMap::new();
         let state = self.read();
@@ -117,7 +118,7 @@ impl ProductCache {
         &self.changes
     }
 
-    /// Returns the sales statistics of all the product's lanes, or `None` before its first reservation or
+    /// Returns the product's sales statistics over all its lanes, or `None` before its first reservation or
     /// order.
     pub fn sales_stats(&self, product: &ProductId) -> Option<SalesStats> {
         self.read().products.get(product)?.sales_stats()
@@ -145,7 +146,7 @@ impl ProductCache {
     pub(crate) fn update(&self, shard: ShardId, update: ReplicaUpdate) -> UpdateResult {
         let ReplicaUpdate { summary, views, sales_stats, reservations, is_snapshot } = update;
         let index = summary.applied_index;
-        // Allocated before locking.
+        // Allocate before taking the lock, to hold the lock for less time.
         let views: Vec<Arc<ProductView>> = views.into_iter().map(Arc::new).collect();
         let has_views = !views.is_empty();
         let mut newly_frozen = Vec::new();
@@ -168,7 +169,7 @@ impl ProductCache {
     }
 
     fn finish_write(&self, state: RwLockWriteGuard<'_, CacheState>, has_changed_products: bool) {
-        // Every reservation and purchase request reads the flag, so write it only once to avoid cache line
+        // Every reservation and purchase request reads `has_lanes`, so write it only once to avoid cache line
         // contention.
         if !state.products_with_lanes.is_empty() && !self.has_lanes.load(Ordering::Relaxed) {
             self.has_lanes.store(true, Ordering::Relaxed);
@@ -193,8 +194,8 @@ impl CacheState {
         self.feeds.entry(shard).or_default()
     }
 
-    /// Stores `part` unless the shard's stored part is newer. Returns the product's id if the part just
-    /// became frozen.
+    /// Stores one shard's part of a product, unless the cached part is newer. Returns the product's id if the
+    /// part just became frozen.
     fn insert(&mut self, mut part: ShardProductPart, should_keep_stats: bool) -> Option<ProductId> {
         let (shard, changed_at, view) = (part.shard, part.changed_at_index, Arc::clone(&part.view));
         let id = &view.id;

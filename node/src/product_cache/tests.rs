@@ -32,7 +32,8 @@ fn product(id: &str, status: ProductStatus) -> ProductView {
     }
 }
 
-/// Returns the update for the entry at `index`, which has one event.
+/// Returns the cache update that a replica sends after it applies the log entry at `index`. Each entry is
+/// assumed to emit one event.
 fn update(index: u64, views: impl IntoIterator<Item = ProductView>) -> ReplicaUpdate {
     let summary = ShardSummary { applied_index: index, event_sequence: index, ..ShardSummary::default() };
     let views = views.into_iter().collect();
@@ -142,8 +143,8 @@ fn changed_reservations_are_complete_or_absent() {
     assert_eq!((after(1), after(2)), (None, ids(2..CHANGED_RESERVATIONS_MAX as u64 + 1)));
 }
 
-/// Three replicas apply one log at different speeds. The first replica's cache also copies pages from the
-/// other two caches, and picks the source of each page at random.
+/// Three replicas apply one log at different speeds, and each has its own cache. The first cache also copies
+/// pages of changed products from the other two, and picks the source of each page at random.
 #[test]
 fn copy_is_complete_and_never_moves_backwards() {
     const PRODUCTS: usize = 6_000;

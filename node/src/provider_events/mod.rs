@@ -1,7 +1,7 @@
-//! Records the payment provider's events in the log of the shard that they concern. Events arrive by webhook.
-//! In case a webhook is lost, [`EventPoller`] also polls for refund and dispute events.
+//! Records each event from the payment provider in the Raft log of the shard that owns the payment. Events
+//! arrive by webhook. In case a webhook is lost, [`EventPoller`] also polls for refund and dispute events.
 //!
-//! An event only makes the shard's leader read the object from the provider, so duplicates are harmless.
+//! Duplicates are harmless: an event only makes the shard's leader fetch the payment's current state.
 
 mod poller;
 
@@ -29,7 +29,7 @@ pub enum EventOutcome {
     Ignored,
 }
 
-/// Error recording an event. The event might not be in the log, so it must be delivered again.
+/// A failure to record an event. The event might not be in the log, so it must be delivered again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     #[error("the payment intent could not be read from the provider")]
@@ -53,8 +53,8 @@ pub async fn record_event(
     }
     let is_about_intent = event.kind == ProviderEventKind::Intent;
     let reservation = match (event.reservation, &event.intent) {
-        // Disputes, and refunds made in the provider's dashboard, have no metadata that names the
-        // reservation. Read it from their intent.
+        // Disputes, and refunds made in the provider's dashboard, carry no reservation id. Read the id from
+        // the metadata of their payment intent.
         (None, Some(intent)) if !is_about_intent => {
             let lookup = find_reservation(provider, event.account.as_ref(), intent);
             timeout_at(deadline, lookup).await.unwrap_or(Err(RecordError::Provider))?
@@ -83,7 +83,8 @@ pub async fn record_event(
     if event.operator_refund.is_some() && is_accepted(saga_command(event.operator_refund)).await? {
         return Ok(EventOutcome::Recorded);
     }
-    // During a rolling upgrade the order cannot record the change yet. The poller finds it afterwards.
+    // Record a refund or dispute on its order. The first state machine version has no `PaymentChanged`
+    // command, so skip this during a rolling upgrade. `EventPoller` finds the event after the upgrade.
     if let Some(intent) = event
         .intent
         .clone()
@@ -108,7 +109,7 @@ pub async fn record_event(
     })
 }
 
-/// Reads the reservation id from an intent's metadata. Tries every account if `account` is unknown.
+/// Reads the reservation id from an intent's metadata. Tries every provider account if `account` is `None`.
 async fn find_reservation(
     provider: &Provider,
     account: Option<&AccountName>,

@@ -1,10 +1,12 @@
-//! Lists each account's refund and dispute events at the provider, so that orders are updated even if no
-//! webhook arrives.
+//! Polls the payment provider for refund and dispute events, so that orders are updated even if no webhook
+//! arrives.
 //!
-//! The leader of shard 0 polls for the whole cluster. A poll lists 100 events per call, and reads the intent
-//! for each new event that does not name its reservation. The cost does not depend on the number of orders.
-//! Each account's cursor (the time up to which its events are recorded) is replicated. A new leader starts
-//! listing at the cursor minus [`CURSOR_OVERLAP`].
+//! The leader of shard 0 polls every provider account for the whole cluster. A poll lists 100 events per
+//! call. If a new event lacks a reservation id, the poll reads the id from the event's payment intent. The
+//! cost of a poll does not depend on the number of orders.
+//!
+//! Shard 0 stores a cursor for each account: the time up to which its events are recorded. A new leader
+//! starts listing at the cursor minus [`CURSOR_OVERLAP`].
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -29,21 +31,22 @@ use crate::shard::request::ShardOp;
 /// The shard whose leader polls, and which stores the cursors.
 const CURSOR_SHARD: ShardId = ShardId(0);
 
-/// How long the provider retains events. An account without a cursor is listed from this far back.
+/// How long the provider retains events. The first poll of an account starts this far in the past.
 const PROVIDER_EVENT_RETENTION: DurationMillis = DurationMillis::from_secs(30 * 24 * 3_600);
 
 /// How far before the cursor a poll starts. Events can appear in the list late, and the provider's clock can
 /// differ from the cluster's.
 const CURSOR_OVERLAP: DurationMillis = DurationMillis::from_secs(600);
 
-/// Maximum number of events per account that are remembered as already recorded. Events beyond this limit are
-/// recorded again by each poll that lists them.
+/// Maximum number of event ids that the poller remembers per account, to avoid recording an event twice.
+/// Events beyond this limit are recorded again by each poll that lists them.
 const RECORDED_EVENTS_MAX: usize = 100_000;
 
 /// Timeout for recording one event or cursor.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How often to check whether a rolling upgrade has finished.
+/// Polling pauses while a rolling upgrade from state machine version 1 is in progress. This is how often the
+/// poller checks whether the upgrade has finished.
 const UPGRADE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -119,8 +122,8 @@ async fn run(
 /// This node's progress in one account's event list.
 struct AccountFeed {
     account: AccountName,
-    /// The start of this node's last complete poll. It is replicated only if the poll found events, so that
-    /// an idle cluster writes nothing.
+    /// The start time of this node's last complete poll. The time is written to shard 0 only if the poll
+    /// found new events, so that an idle cluster writes nothing.
     cursor: Option<UnixMillis>,
     /// The recorded events that the next poll will list again, with their creation time in Unix seconds.
     recorded_events: BTreeMap<ProviderEventId, u64>,
@@ -131,7 +134,7 @@ impl AccountFeed {
         AccountFeed { account, cursor: None, recorded_events: BTreeMap::new() }
     }
 
-    /// Records all events since the cursor, then advances the cursor. Returns the cause of a failure.
+    /// Records all events since the cursor, then advances the cursor. An error is a description for the log.
     async fn poll(&mut self, node: &Node, provider: &Provider) -> Result<(), String> {
         let (started_at, account) = (node.log_time(CURSOR_SHARD), self.account.clone());
         let replicated =
@@ -146,7 +149,8 @@ impl AccountFeed {
         loop {
             let page = self.list_events(provider, since, after.as_deref()).await?;
             for event in &page.data {
-                // Continue after a failure, so that one unavailable shard does not delay the others.
+                // Each event is recorded in its order's shard. Continue after a failure, so that one
+                // unavailable shard does not delay the events of other shards.
                 match self.record_if_new(node, provider, event).await {
                     Ok(is_new) => has_new_events |= is_new,
                     Err(cause) => result = Err(cause),
@@ -205,7 +209,8 @@ impl AccountFeed {
         let outcome = record_event(node, provider, &event, Instant::now() + RECORD_TIMEOUT)
             .await
             .map_err(|error| error.to_string())?;
-        // The order may be created a moment later, so the next poll tries again.
+        // If the event's payment has no order yet, do not remember the event. The order may be created a
+        // moment later, so the next poll must record the event again.
         if outcome != EventOutcome::RecordedWithoutOrder && self.recorded_events.len() < RECORDED_EVENTS_MAX {
             self.recorded_events.insert(event.id, listed.created.as_u64().unwrap_or(0));
         }

@@ -1,11 +1,11 @@
-//! The mirror: cached reads of the shards for which this node has no serving replica. It also answers the
-//! same reads from other nodes, for the shards that this node does serve.
+//! Caches data from the shards of which this node has no voting replica. Also answers other nodes' requests
+//! for such data from the voting replicas that this node does have.
 //!
 //! - `poller`: keeps the product cache current by polling a replica.
-//! - `queries`: sends the queries of waiting buyers to a replica, in batches.
+//! - `queries`: sends buyers' queries about their place in a queue or waitlist to a replica, in batches.
 //!
-//! The views of queues, waitlists and draws (lotteries), and the proofs of draws, are fetched on demand; see
-//! [`crate::waiting_lists`].
+//! The state of queues, waitlists and lottery draws, and the proofs of draw results, are fetched on demand.
+//! See [`crate::waiting_lists`].
 
 pub(crate) mod poller;
 mod queries;
@@ -36,7 +36,7 @@ use crate::waiting_lists::views::RemoteWaitingListsViews;
 use crate::waiting_lists::{local_reads, views};
 use crate::{Config, Node, call};
 
-/// The cache of the shards that this node does not serve. Clones share the state.
+/// Cached data from the shards of which this node has no voting replica. Clones share the state.
 #[derive(Clone)]
 pub(crate) struct RemoteShardCache {
     node: NodeId,
@@ -82,7 +82,7 @@ impl RemoteShardCache {
         }
     }
 
-    /// Follows each shard while this node does not serve it, until `stop` is cancelled.
+    /// Polls and forwards queries for each shard that has no voting replica here, until `stop` is cancelled.
     pub(crate) async fn run(self, stop: CancellationToken) {
         let remote_cache = &self;
         let shards = self.replicas.slots().iter().zip(self.shards.iter()).map(|(slot, state)| async move {
@@ -152,7 +152,7 @@ impl RemoteShardCache {
         replica.while_open(respond).await.unwrap_or(Err(Refusal::UnknownShard))
     }
 
-    /// Returns the local replica if it serves, is in contact with a leader and is not catching up.
+    /// Returns the local replica if it is a voter, is in contact with a leader and is not catching up.
     pub(crate) fn current_replica(&self, shard: ShardId) -> Option<Arc<Replica>> {
         let replica = self.replicas.get_serving(shard)?;
         local_reads::is_replica_current(&replica, self.node, &self.peers, self.election_max)
@@ -169,8 +169,9 @@ fn decode<T: Decode<()>>(body: &[u8]) -> Result<T, Refusal> {
 }
 
 impl Node {
-    /// Returns whether the product cache has loaded every shard that this node does not serve. A shard whose
-    /// replicas do not answer is skipped, so that it does not keep the node from serving the others.
+    /// Returns whether the product cache has loaded every shard that has no voting replica here. A shard
+    /// whose replicas do not answer is skipped, so that it does not keep the node from serving the other
+    /// shards.
     pub fn is_remote_cache_loaded(&self) -> bool {
         let mut shards = self.replicas.slots().iter().zip(self.remote_cache.shards.iter());
         shards.all(|(slot, state)| {
@@ -180,8 +181,8 @@ impl Node {
         })
     }
 
-    /// Waits until the product cache has the shard's events up to `sequence`. If the local replica serves,
-    /// also waits until it has applied them. Returns `None` for an unknown shard.
+    /// Waits until the product cache has the shard's events up to `sequence`. If this node has a voting
+    /// replica, also waits until that replica has applied them. Returns `None` for an unknown shard.
     pub async fn wait_for_event_sequence(&self, shard: ShardId, sequence: u64) -> Option<()> {
         let (slot, state) = (self.replicas.slot(shard)?, self.remote_cache.shard(shard)?);
         state.awaited_sequence.send_modify(|wanted| *wanted = sequence.max(*wanted));
@@ -195,7 +196,7 @@ impl Node {
         }
     }
 
-    /// Returns the counts of the shard's payment problems, which may be stale.
+    /// Returns how many of the shard's payments need an operator's attention. The counts may be stale.
     pub fn alarms(&self, shard: ShardId) -> AlarmCounts {
         self.product_cache().summary(shard).alarms
     }

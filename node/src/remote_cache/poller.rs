@@ -1,4 +1,5 @@
-//! Long polls that copy a shard's changes from a replica on another node into the product cache.
+//! Keeps this node's product cache current for shards that it does not serve, by long-polling a replica on
+//! another node.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -12,10 +13,11 @@ use crate::call;
 use crate::product_cache::{ChangesPage, ChangesRequest, ProductCache, ShardSummary};
 use crate::replicas::ReplicaSlot;
 
-/// Minimum time between the starts of two polls. All changes within this time cost the replica a single call.
+/// Minimum time between the starts of two polls, so that one call fetches a burst of changes. A poll starts
+/// earlier only if a reader is waiting for a newer event.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// How long a replica waits for a change before it responds without one. A replica that loses its leader
-/// meanwhile refuses the next poll, so this also limits how long the cache follows a stale replica.
+/// How long a replica waits for a change before it responds without one. A replica without a leader refuses
+/// new polls, so this also limits how long the cache keeps polling a stale replica.
 const LONG_POLL_WAIT: Duration = Duration::from_secs(1);
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -59,7 +61,8 @@ async fn poll_repeatedly(remote_cache: &RemoteShardCache, shard: ShardId, state:
     }
 }
 
-/// Copies all changes that the cache lacks. Returns the cache's new summary, or `None` if a call failed.
+/// Fetches all changes that the cache lacks. Returns the shard's updated summary from the cache, or `None` if
+/// a call failed.
 async fn poll_changes(
     remote_cache: &RemoteShardCache,
     shard: ShardId,
@@ -98,7 +101,7 @@ async fn fetch_page(
     remote_cache.call_replica(shard, call::CACHE_CHANGES, &request, CALL_TIMEOUT).await
 }
 
-/// Handles [`call::CACHE_CHANGES`].
+/// Answers another node's poll ([`call::CACHE_CHANGES`]).
 pub(super) async fn handle_poll(
     cache: &ProductCache,
     shard: ShardId,

@@ -1,6 +1,6 @@
 //! Sends queries to a replica on another node in batches. A peer connection allows a limited number of
-//! concurrent calls. With one call per query, the polls of waiting buyers would reach that limit and block
-//! forwarded reservations.
+//! concurrent calls. With one call per query, buyers who poll their place in a queue would reach that limit
+//! and block the reservation requests that this node forwards.
 
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ impl Default for QueryQueue {
 }
 
 impl QueryQueue {
-    /// Waits for room in the queue and then for the result. Returns `None` if no current replica answers.
+    /// Waits for room in the queue and then for the result. Returns `None` if no up-to-date replica answers.
     pub(crate) async fn query(&self, query: Query) -> Option<QueryResult> {
         let (reply_to, result) = oneshot::channel();
         self.sender.send((query, reply_to)).await.ok()?;
@@ -70,7 +70,7 @@ async fn send_batch(remote_cache: &RemoteShardCache, shard: ShardId, mut batch: 
     }
 }
 
-/// Handles [`call::LOCAL_QUERIES`].
+/// Answers a batch of queries that another node sent in a [`call::LOCAL_QUERIES`] call.
 pub(super) async fn handle_queries(
     replica: &Replica,
     queries: Vec<Query>,

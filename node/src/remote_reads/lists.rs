@@ -1,4 +1,4 @@
-//! One shard's page of a list of reservations or orders, computed by a node that has a replica of the shard.
+//! Reads pages of a shard's reservations or orders from another node that has a replica of the shard.
 
 use bincode::{Decode, Encode};
 use engine::lists::{ListCursor, ListFilter, ListPage};
@@ -16,9 +16,9 @@ pub struct PageQuery<S> {
     pub limit: usize,
 }
 
-/// Lists the reservations and orders of the shards that this node holds. A page includes the effects of all
-/// events up to the sequence number `sequence_min`, which the replica has already applied. The methods return
-/// `None` if the lists are unavailable.
+/// Lists the reservations and orders of the shards that this node holds. A page reflects at least the shard's
+/// events up to the sequence number `sequence_min`. The local replica must already have applied those events.
+/// The methods return `None` if the lists are unavailable.
 pub trait LocalLists {
     fn shard_reservations(
         &self,
@@ -55,8 +55,8 @@ impl Node {
         self.read_remote(shard, RemoteRead::Orders(query), REMOTE_READ_TIMEOUT).await
     }
 
-    /// Returns the list position of a reservation. If the reservation is unknown, the position is estimated
-    /// from `id`, even if `id` refers to a shard that does not exist.
+    /// Returns the pagination cursor of a reservation. If the reservation is unknown, the cursor is estimated
+    /// from the timestamp in `id`, even if `id` refers to a shard that does not exist.
     pub async fn reservation_cursor(&self, id: ReservationId) -> Result<ListCursor, SubmitError> {
         let shard = ShardId(id.shard().0 % self.config.shard_count);
         if !self.serves_shard(shard) {

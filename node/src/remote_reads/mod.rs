@@ -1,7 +1,7 @@
-//! Reads of a shard that this node does not hold: [`call::REMOTE_READ`].
+//! Forwards reads of a shard that this node does not store, using the peer call [`call::REMOTE_READ`].
 //!
-//! A read method of [`Node`] that finds no serving replica sends a [`RemoteRead`] to a node that has one. There,
-//! [`Node::serve_remote_reads`] runs the same method.
+//! If a read method of [`Node`] finds no usable local replica, it sends a [`RemoteRead`] to a node that has
+//! one. There, [`Node::serve_remote_reads`] runs the same method.
 
 mod lists;
 mod serve;
@@ -25,10 +25,10 @@ use tracing::debug;
 use crate::archive::OrderRef;
 use crate::{Node, call};
 
-/// Timeout for a read that needs a few disk accesses. It is below a client's timeout, because a call must
-/// reach its own deadline for the next call to avoid a replica that hangs.
+/// Timeout for a read that needs a few disk accesses. It must expire before the client's own timeout does,
+/// because later reads avoid a hung replica only after a read of that replica has timed out here.
 pub(crate) const REMOTE_READ_TIMEOUT: Duration = Duration::from_secs(3);
-/// Maximum queued reads, and also maximum reads in progress.
+/// The limit on queued reads. The same limit applies separately to reads in progress.
 const READS_MAX: usize = 1_024;
 
 /// A read that another node executes. Variant order is part of the peer protocol: add new variants at the
@@ -61,14 +61,14 @@ pub(crate) enum RemoteRead {
         log_index: u64,
     },
     OpenSnapshot,
-    /// Addressed to one node, which need not hold the shard.
+    /// A backup request. It goes to a specific node, which need not store the shard.
     Export(ExportRequest),
 }
 
-/// A request about the state that one node keeps for a backup. `id` identifies a download or a cut.
+/// A request about the snapshots that one node keeps for a backup. `id` identifies a download or a cut.
 ///
-/// A product's stock can be split over several shards (lanes). A cut is a set of snapshots ("captures") of
-/// those shards that agree on the stock moved between them.
+/// A product's stock can be split into lanes, one per shard. A cut is a set of snapshots of those shards,
+/// taken while stock transfers between lanes are paused, so that the snapshots are consistent.
 #[derive(Encode, Decode)]
 pub(crate) enum ExportRequest {
     PauseLanes {
@@ -93,7 +93,7 @@ pub(crate) enum ExportRequest {
 
 #[derive(Encode, Decode)]
 pub(crate) struct RemoteReadRequest {
-    /// The sequence number of the event that the replica must have applied before it reads.
+    /// The replica must have applied the event with this sequence number before it reads.
     sequence_min: u64,
     timeout_ms: u32,
     read: RemoteRead,
@@ -113,8 +113,8 @@ struct QueuedRead {
     reply: oneshot::Sender<Result<Bytes, Refusal>>,
 }
 
-/// The queue of reads that other nodes sent to this node, and the freshness that this node requires of the
-/// reads that it sends. Clones share both.
+/// Queues the reads that other nodes send to this node, and tracks how up to date a replica must be to answer
+/// this node's own reads. Clones share this state.
 #[derive(Clone)]
 pub(crate) struct RemoteReadState {
     queue: mpsc::Sender<QueuedRead>,
@@ -180,7 +180,7 @@ impl Node {
         }
     }
 
-    /// Runs `read` on a serving replica of another node.
+    /// Runs `read` on another node that has a usable replica of `shard`.
     pub(crate) async fn read_remote<T: Decode<()>>(
         &self,
         shard: ShardId,

@@ -1,4 +1,4 @@
-//! Executes the reads of other nodes on this node's replicas.
+//! Executes read requests from other nodes on this node's replicas.
 
 use std::sync::PoisonError;
 use std::time::Duration;
@@ -17,12 +17,12 @@ use crate::backup::BackupReadError;
 use crate::backup::exports::SnapshotExports;
 use crate::journal::JournalReadError;
 
-/// How long a read waits for a replica that is behind, before the caller tries another.
+/// How long a read waits for a lagging replica to catch up. The caller then tries another replica.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Node {
-    /// Serves other nodes' reads of this node's shards, and backup requests for snapshots, until the future
-    /// is dropped.
+    /// Serves other nodes' reads of this node's shards, including snapshot downloads for backups, until the
+    /// future is dropped.
     ///
     /// # Panics
     /// Panics if it is called twice.
@@ -112,7 +112,7 @@ fn encode_journal_response<T: Encode>(result: Result<T, JournalReadError>) -> Re
     encode_response(Some(result).filter(|result| !matches!(result, Err(JournalReadError::Unavailable))))
 }
 
-/// Encodes a file's bytes as `Some`, or `None` if the requested file is outdated.
+/// Encodes a file's bytes as `Some`, or `None` if the file has been or must first be rewritten.
 fn encode_file_response(result: Result<Bytes, BackupReadError>) -> Result<Bytes, Refusal> {
     match result {
         Ok(bytes) => encode_response(Some(Some(&bytes[..]))),

@@ -18,8 +18,8 @@ use crate::replica::{Replica, ReplicaDeps, SavedState};
 use crate::replicas::store::ReplicaStore;
 use crate::replicas::{ReplicaSlot, Replicas};
 
-/// Interval between checks for whether a replica is still a member. For a voter, the check normally needs no
-/// call to a peer.
+/// Interval between checks for whether a replica is still a member of its shard's Raft group. For a voter,
+/// the check normally needs no call to a peer.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Pause after a replica has failed to open or to be deleted.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
@@ -52,8 +52,8 @@ impl ReplicaLifecycle {
         Ok(())
     }
 
-    /// Opens and deletes replicas until `stop` is cancelled at the start of shutdown. An opening or deletion
-    /// in progress is then finished, and the open replicas stay open.
+    /// Opens and deletes replicas until `stop` is cancelled at the start of shutdown. An open or delete
+    /// operation that is in progress still completes. Open replicas stay open.
     pub(crate) async fn run(self, stop: CancellationToken) {
         join_all(self.replicas.slots().iter().map(|slot| self.run_slot(slot, &stop))).await;
     }
@@ -87,12 +87,13 @@ impl ReplicaLifecycle {
         stop.run_until_cancelled(self.wait_for_removal(slot)).await?;
         self.replicas.set_replica(slot, None);
         replica.stop().await;
-        // Clear the flag only after the stop, when the replica's tasks can no longer set it again.
+        // Mark the slot as not serving only after the stop. Until then, the replica's tasks could mark it as
+        // serving again.
         self.replicas.set_serving(slot, false);
         stop.run_until_cancelled(replica.wait_for_state_machine_drop()).await?;
         drop(replica);
         // Confirm the removal again now that the replica has stopped. Before the stop, the leader could have
-        // added the replica back and relied on the entries that it acknowledged.
+        // added the replica back and relied on entries that the replica acknowledged.
         let Some(removal_index) = stop.run_until_cancelled(self.confirm_removal(slot.shard)).await? else {
             return Some(self.open(slot, stop).await);
         };
@@ -112,8 +113,8 @@ impl ReplicaLifecycle {
     async fn wait_for_removal(&self, slot: &ReplicaSlot) {
         loop {
             sleep(CHECK_INTERVAL).await;
-            // The leader may stop replicating to a removed voter before that voter has the entry that removes
-            // it.
+            // A removed voter may never receive the log entry that removes it, so also check the membership
+            // that other nodes report.
             let may_be_removed = !slot.is_serving() || self.cluster_view.may_be_removed(slot.shard);
             if may_be_removed && !self.may_be_downgraded() && self.confirm_removal(slot.shard).await.is_some()
             {
@@ -122,8 +123,8 @@ impl ReplicaLifecycle {
         }
     }
 
-    /// Returns whether the node may still be downgraded to a release that cannot read the record of a deleted
-    /// replica.
+    /// Returns whether the node may still be downgraded to a release that cannot read tombstones (the records
+    /// of deleted replicas). While this is true, no replica is deleted.
     fn may_be_downgraded(&self) -> bool {
         self.replicas
             .slots()
@@ -152,8 +153,8 @@ impl ReplicaLifecycle {
 
     async fn start(&self, slot: &ReplicaSlot, state: SavedState) -> Result<(), Error> {
         let replica = Arc::new(Replica::start(&self.deps, slot, state).await?);
-        // Read the membership from the Raft state, because the metrics do not show it yet. An error means
-        // that the group has failed, which the task that watches the group handles.
+        // Read the membership from the Raft state, because openraft's metrics do not show it yet. An error
+        // means that the Raft group has failed. A separate task watches for that failure and handles it.
         let stored =
             replica.raft.with_raft_state(|state| Arc::clone(state.membership_state.effective())).await;
         if let Ok(stored) = stored {
@@ -164,7 +165,7 @@ impl ReplicaLifecycle {
     }
 }
 
-/// Returns whether this node has never voted or stored an entry in the shard's group.
+/// Returns whether this node has never voted or stored an entry in the shard's Raft group.
 fn is_unused(slot: &ReplicaSlot) -> bool {
     slot.log.vote().is_none() && slot.log.last_log_id().is_none() && !slot.has_tombstone()
 }

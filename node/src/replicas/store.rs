@@ -14,7 +14,8 @@ use crate::archive::Archive;
 use crate::journal;
 use crate::replicas::ReplicaSlot;
 
-/// The data of all replicas in a data directory. Every method requires that the replica is closed.
+/// The stored data of all replicas in a data directory. Every method requires that the replica in the given
+/// [`ReplicaSlot`] is closed.
 pub(crate) struct ReplicaStore {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) data_dir: PathBuf,
@@ -35,18 +36,19 @@ impl ReplicaStore {
         Ok(())
     }
 
-    /// Deletes the replica, which the committed membership at `removal_index` excludes. After an error, the
-    /// data must not be used; [`ReplicaStore::finish_deletion`] tries again.
+    /// Deletes the replica. `removal_index` is the log index of a committed Raft membership that excludes
+    /// this node. After an error, the data must not be used; [`ReplicaStore::finish_deletion`] tries again.
     pub(crate) async fn delete(&self, slot: &ReplicaSlot, removal_index: u64) -> io::Result<()> {
         let earlier = slot.tombstone.borrow().and_then(|earlier| earlier.last_log_id);
-        // A replica that has just installed a snapshot may not have purged its log up to it yet.
+        // Read the snapshot's last log id too. Just after a snapshot is installed, it can be ahead of the
+        // log's last id.
         let (snapshots, shard) = (self.snapshots.clone(), slot.shard);
         let snapshot = blocking::run(move || snapshots.current(shard)).await?.map_err(io::Error::other)?;
         let snapshot_end = snapshot.and_then(|file| file.meta().last_log_id);
         let last_log_id = slot.log.last_log_id().max(snapshot_end).max(earlier);
         #[cfg(feature = "simulation")]
         crate::simulation::on_replica_deleted(shard);
-        // Set before the write, because a failed write may still have reached the disk.
+        // Set the tombstone in memory before saving it, because a failed write may still reach the disk.
         slot.tombstone.send_replace(Some(Tombstone { last_log_id, removal_index, is_reopened: false }));
         self.finish_deletion(slot).await
     }
@@ -60,8 +62,8 @@ impl ReplicaStore {
         self.remove_data(slot).await
     }
 
-    /// Finishes any deletion and marks the tombstone as reopened, so that a restart does not remove the new
-    /// replica's data.
+    /// Prepares for a new replica of a shard whose earlier replica was deleted. Finishes the deletion and
+    /// marks the tombstone as reopened, so that a restart does not remove the new replica's data.
     pub(crate) async fn prepare_to_open(&self, slot: &ReplicaSlot) -> io::Result<()> {
         let Some(tombstone) = slot.tombstone().filter(|tombstone| !tombstone.is_reopened) else {
             return Ok(());

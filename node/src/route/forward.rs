@@ -21,14 +21,16 @@ use crate::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, ShardOp};
 use crate::shard::stats::ShardStats;
 use crate::{call, log_entry};
 
-/// Capacity of each shard's forwarding queue. By default a node admits 20,000 attempts (reservation or
-/// purchase requests) sent individually, and 20,000 sent in batches. The remaining capacity is for payments.
+/// Capacity of each shard's forwarding queue. By default, a node handles up to 40,000 reservation or purchase
+/// requests at a time: 20,000 sent individually and 20,000 sent in HTTP batch requests. The remaining
+/// capacity is for payment requests.
 const QUEUE_CAPACITY: usize = 65_536;
-/// Maximum number of requests in one RPC. All attempts of one HTTP batch request fit in one RPC.
+/// Maximum number of requests in one RPC. It is large enough for all items of one HTTP batch request.
 const REQUESTS_PER_CALL_MAX: usize = 1_024;
-/// Size limit of a call and of its reply, below the peer transport's 8 MiB frames.
+/// Size limit of an RPC and of its reply. It is below the peer transport's frame limit of 8 MiB.
 const CALL_BYTES_MAX: usize = 7 << 20;
-/// Upper bound on the largest reply: a product whose text fields and metadata are all at their limits.
+/// Upper bound on the size of one reply. The largest reply is a product with the longest allowed text fields
+/// and metadata.
 const REPLY_BYTES_MAX: usize = 128 << 10;
 /// Upper bound on the size of a request to join a waiting room or other waiting list, or of its reply. The
 /// reply can include the waiting room's message to buyers, of up to 4,000 bytes.
@@ -47,15 +49,15 @@ pub struct ForwardRequest {
     pub requests: Vec<LeaderRequest>,
     /// Trace contexts of the sampled requests.
     pub traces: Vec<[u8; 24]>,
-    /// Whether the forwarding node's Raft vote was still for the addressed leader and term after these
-    /// requests were queued. If so, the leader counts that node toward the quorum that confirms its
-    /// leadership.
+    /// Whether the sender's Raft vote still named the receiving leader and its term after these requests were
+    /// queued. If so, the leader counts the sender toward the quorum that confirms its leadership.
     pub sender_votes_for_leader: bool,
 }
 
 #[derive(Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ForwardResponse {
-    /// The responder's leader info, if it leads the shard.
+    /// Information about the responding node's leadership, if it leads the shard. The sender stores it in its
+    /// [`LeaderCache`].
     pub leader_info: Option<LeaderInfoResponse>,
     /// One reply per request, in request order.
     pub replies: Vec<LeaderReply>,
@@ -187,7 +189,7 @@ fn split_by_size(mut batch: Vec<QueuedRequest>) -> impl Iterator<Item = Vec<Queu
 /// Returns an upper bound on the encoded size of `request` or of its reply.
 fn encoded_bytes_max(request: &LeaderRequest) -> usize {
     match &request.op {
-        // The reply to a reservation request repeats its long fields, so it has a similar size.
+        // The reply to a reservation request repeats the request's long fields, so one bound covers both.
         ShardOp::Command(command, _) if command.reservation_attempt().is_some() => {
             (log_entry::command_weight(command) + 1) * log_entry::COMMAND_BYTES_MAX
         }
@@ -206,7 +208,7 @@ struct LeaderClient {
     shard: ShardId,
     peers: PeerPool,
     leader_cache: Arc<LeaderCache>,
-    /// Source of this node's vote.
+    /// The shard's Raft log, from which this node's current vote is read.
     log: ShardLog,
     leader: watch::Receiver<Option<NodeId>>,
     stats: Arc<ShardStats>,
@@ -215,7 +217,8 @@ struct LeaderClient {
 impl LeaderClient {
     async fn send(mut self, batch: Vec<QueuedRequest>, _permit: Arc<OwnedSemaphorePermit>) {
         let mut traces: Vec<[u8; 24]> = batch.iter().filter_map(|queued| Some(queued.trace?.0)).collect();
-        // The attempts of one batch request share a trace, which needs only one span on the leader.
+        // The items of one HTTP batch request share a trace. Send it once, so that the leader creates only
+        // one span for it.
         traces.dedup();
         let (requests, waiters): (Vec<LeaderRequest>, Vec<_>) =
             batch.into_iter().map(|queued| (queued.request, (queued.deadline, queued.reply_tx))).unzip();
@@ -250,12 +253,13 @@ impl LeaderClient {
                 Err(true) => ForwardOutcome::Unknown,
                 Err(false) => ForwardOutcome::NotSent,
             };
-            // The caller may have stopped waiting.
+            // A failed send is ignored, because it only means that the caller stopped waiting.
             drop(waiter.send(outcome));
         }
     }
 
-    /// Returns the replies. The error is `true` if the requests may have taken effect.
+    /// Returns the replies. On failure it returns `Err(true)`, which means that the requests may have taken
+    /// effect.
     fn decode_response(&self, response: &[u8], count: usize) -> Result<Vec<LeaderReply>, bool> {
         let response = codec::decode::<ForwardResponse>(response).map_err(|_| true)?;
         if let Some(leader_info) = response.leader_info {
@@ -269,7 +273,8 @@ impl LeaderClient {
 async fn wait_for_new_leader(leader: &mut watch::Receiver<Option<NodeId>>, node: NodeId) {
     let has_changed = leader.wait_for(|leader| leader.is_some_and(|leader| leader != node)).await.is_ok();
     if !has_changed {
-        // The channel is closed, so wait until the call's deadline ends it.
+        // The channel is closed, so no new leader will be reported. Never return: the RPC that runs alongside
+        // this future ends at its own deadline.
         std::future::pending::<()>().await;
     }
 }

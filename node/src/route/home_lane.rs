@@ -1,9 +1,9 @@
 //! Redirects a reservation request that reached the wrong lane. A lane is one shard's share of a product's
-//! stock, and each buyer reserves from one fixed lane, the home lane. The sender chooses the lane from its
-//! product cache, which may not have a new product yet.
+//! stock, and each buyer reserves from one fixed lane, the home lane. The sending node chooses the lane from
+//! its product cache, so it can choose wrongly for a new product that is not cached yet.
 //!
-//! This is part of the router because the request must keep its arrival time: the client may meanwhile have
-//! been refused through another node (see [`crate::shard::key_fence`]).
+//! The router redirects the request itself, so that the request keeps its original arrival time. A shard uses
+//! that time to reject a delayed request whose retry was already refused (see [`crate::shard::key_fence`]).
 
 use engine::lanes::{home_lane, lane_shard};
 use engine::{Command, CommandResult, OrderId, Refusal, ReservationId, ShardId, SubmitError};

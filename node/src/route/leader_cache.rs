@@ -1,5 +1,5 @@
-//! Cache of a shard leader's term, log time (the clock that timestamps its log entries) and hashing secret,
-//! which are needed to address requests to it.
+//! Caches what a node needs to build requests for a shard's leader: the leader's term, the secret for hashing
+//! idempotency keys, and the log time (the leader's clock, which timestamps log entries).
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -21,12 +21,13 @@ const FETCH_TIMEOUT: Duration = Duration::from_millis(250);
 /// Time after a failed fetch during which the same node is not queried again.
 const FETCH_BACKOFF: Duration = Duration::from_millis(10);
 
-/// Lifetime of a cached entry. By this age, [`CachedLeader::now`] lags by 100 ms. With more lag, a retry
-/// could appear older than the refusal that preceded the retry, and the leader would reject it as a delayed
-/// duplicate (see [`crate::shard::key_fence`]).
+/// Lifetime of a cached entry. Requests are stamped with [`CachedLeader::now`], which lags the leader's clock
+/// by 100 ms at this age. With more lag, a client's retry could appear to have been sent before its first try
+/// was refused. The leader would then reject the retry as a delayed duplicate (see
+/// [`crate::shard::key_fence`]).
 const TTL_MS: u64 = 50_000;
 
-/// Leader info with a lower bound on the leader's log time.
+/// A leader's term and secret, and the data to compute a lower bound on its log time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CachedLeader {
     /// The leader and its term.
@@ -45,8 +46,9 @@ impl CachedLeader {
         CachedLeader { leader_term, secret, reported_time: now, received_at_ms: reading.boot_ms }
     }
 
-    /// Returns a lower bound on the leader's log time at `reading`. The leader's clock may run up to 0.1%
-    /// slow, so this estimate runs 0.2% slow: a request must never appear newer than it is.
+    /// Returns a lower bound on the leader's log time at the local time `reading`. Requests are stamped with
+    /// it, and must never appear newer than they are. The leader's clock may run up to 0.1% slow, so this
+    /// estimate runs 0.2% slow.
     pub fn now(&self, reading: ClockReading) -> UnixMillis {
         let elapsed = reading.boot_ms.saturating_sub(self.received_at_ms);
         self.reported_time.after(DurationMillis(elapsed - elapsed / 500))
@@ -59,13 +61,14 @@ pub struct LeaderCache {
     shard: ShardId,
     local: watch::Receiver<Option<LeaderInfo>>,
     remote: Mutex<Option<CachedLeader>>,
-    /// Target and time of the last failed fetch. Locked during a fetch, so callers share its result.
+    /// The node and time of the last failed fetch. The lock is held during a fetch, so that concurrent
+    /// callers wait for that fetch instead of starting their own.
     last_failure: tokio::sync::Mutex<Option<(NodeId, Instant)>>,
     peers: PeerPool,
 }
 
 impl LeaderCache {
-    /// Creates an empty cache. `local` is published by the shard's actor on this node.
+    /// Creates an empty cache. `local` receives this node's own leader info while this node leads the shard.
     pub fn new(shard: ShardId, local: watch::Receiver<Option<LeaderInfo>>, peers: PeerPool) -> LeaderCache {
         LeaderCache {
             shard,
@@ -114,7 +117,8 @@ impl LeaderCache {
         remote.filter(|cached| cached.leader_term.node == leader && is_fresh(cached))
     }
 
-    /// Caches info just received from a leader. Its log time is a lower bound, because of network delay.
+    /// Caches info just received from a leader. The reported log time is only a lower bound, because the
+    /// leader's clock advanced while the message was in transit.
     pub fn update(&self, update: LeaderInfoResponse) {
         let cached = CachedLeader::new(update, ClockReading::now());
         *self.remote.lock().unwrap_or_else(PoisonError::into_inner) = Some(cached);

@@ -1,10 +1,11 @@
 //! Detects process pauses and backdates the requests that are read after one.
 //!
-//! Once a leader has refused an idempotency key, it rejects older requests with that key (see
-//! [`crate::shard::key_fence`]), so a request must never appear newer than it is. While the process or its
-//! machine is paused, requests sit in kernel buffers with unknown arrival times, and the client may retry
-//! elsewhere and be refused. Requests read shortly after a pause are therefore treated as having arrived at
-//! the start of the pause.
+//! Once a leader has refused a request, it rejects older requests with the same idempotency key (see
+//! [`crate::shard::key_fence`]). This stops a delayed original from taking effect after its retry was
+//! refused, but only if no request appears newer than it is.
+//!
+//! While the process or its machine is paused, requests sit in kernel buffers with unknown arrival times.
+//! Requests read shortly after a pause are therefore treated as having arrived at the start of the pause.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,7 +22,7 @@ const TICK_INTERVAL_MS: u64 = 25;
 /// Shortest gap between ticks that counts as a pause. Clients are assumed to wait at least this long before
 /// they retry.
 const PAUSE_MIN_MS: u64 = 100;
-/// Time that the process must run after a pause until all buffered requests are assumed to have been read.
+/// After a pause, all buffered requests are assumed to have been read once the process has run this long.
 const BUFFER_DRAIN_MS: u64 = 1_000;
 
 /// Tracker of recent process pauses. All times are [`ClockReading::boot_ms`] values.

@@ -26,16 +26,16 @@ const BACKOFF_MIN: Duration = Duration::from_millis(2);
 const BACKOFF_MAX: Duration = Duration::from_millis(20);
 /// Extra time to wait after the deadline, so that the leader's own timeout reply can arrive.
 const RESPONSE_GRACE: Duration = Duration::from_millis(200);
-/// Maximum time for which the slow operations of a batch delay the retries of the others.
+/// How long [`Router::request_all`] waits for slow operations before it starts to retry the failed ones.
 const FIRST_SEND_WAIT_MAX: Duration = Duration::from_millis(250);
-/// Maximum wait for the shard to activate the state machine version (version of the state machine's logic) that a
-/// request needs. A new or restored shard activates the newest version just after it elects a leader.
+/// Maximum wait for a shard to activate the state machine version that a request needs. A new or restored
+/// shard activates the newest version just after it elects a leader.
 const STATE_MACHINE_UPGRADE_WAIT_MS: u64 = 1_000;
 
 #[derive(Clone)]
 pub struct Router {
     routes: Arc<[ShardRoute]>,
-    /// The same routes with forwarders of their own; see [`Router::for_lane_control`].
+    /// A second route to each shard, used by [`Router::for_lane_control`].
     lane_control_routes: Arc<[ShardRoute]>,
     pause_detector: Arc<PauseDetector>,
 }
@@ -74,15 +74,19 @@ impl Router {
         Router { routes: routes.into(), lane_control_routes: lane_control_routes.into(), pause_detector }
     }
 
-    /// Returns a router for the reads and stock transfers that refill a lane (one shard's share of a
-    /// product's stock). Reservation requests wait for these operations, so the two must not share a
-    /// forwarder: a forwarded batch is answered as a whole, and the number of calls in flight is limited.
+    /// Returns a router for the reads and stock transfers that refill a stock lane (one shard's share of a
+    /// product's stock).
+    ///
+    /// This router has its own queue for forwarding to each leader. A queue limits its calls in flight and
+    /// answers each batch as a whole. In a shared queue, a refill could get stuck behind the reservation
+    /// requests that wait for it.
     pub(crate) fn for_lane_control(&self) -> Router {
         Router { routes: Arc::clone(&self.lane_control_routes), ..self.clone() }
     }
 
-    /// Returns whether this process was just paused. Requests are then dated to the start of the pause (see
-    /// [`PauseDetector`]), and a leader elected after that time rejects them if they have an idempotency key.
+    /// Returns whether this process was just suspended. Requests are then backdated to the start of the pause
+    /// (see [`PauseDetector`]). A leader that was elected after that time rejects those requests that have an
+    /// idempotency key.
     pub fn was_recently_paused(&self) -> bool {
         self.pause_detector.is_backdating(ClockReading::now())
     }
@@ -133,8 +137,8 @@ impl Router {
 
     /// Like [`Router::request`] for many operations, whose results are returned in order.
     ///
-    /// Usually the first send yields the result of every operation, so it is done without a future per
-    /// operation. Retries start once the first send is complete or turns out to be slow.
+    /// The first send usually yields every result, so it does not create a future per operation. Retries
+    /// start once the first send is complete or turns out to be slow.
     pub async fn request_all(
         &self,
         shard: ShardId,
@@ -219,7 +223,8 @@ impl Router {
     ) -> impl Future<Output = Result<CommandResult, SubmitError>> {
         async move {
             let mut route = self.routes.get(usize::from(shard.0)).ok_or(SubmitError::Unavailable)?;
-            // `arrived_at` is backdated after a process pause, which would shorten the wait.
+            // Count the wait from `send_time`. `arrived_at` may be backdated after a process pause, so
+            // counting from it would shorten the wait.
             let wait_until_ms = send_time.boot_ms + STATE_MACHINE_UPGRADE_WAIT_MS;
             while !route.state_machine_supports(&op) {
                 if send_time.boot_ms >= wait_until_ms || Instant::now() >= deadline {

@@ -23,48 +23,50 @@ use crate::shard::stats::ShardStats;
 /// Handles needed to reach one shard.
 #[derive(Clone)]
 pub struct ShardRoute {
-    /// Inbox of the shard's local actor.
+    /// The inbox of the actor that runs the shard on this node.
     pub inbox: Arc<ShardInbox>,
     /// The leader as known to this node.
     pub leader: watch::Receiver<Option<NodeId>>,
     /// The leader's term and clock, and the shard's secret for fingerprinting idempotency keys.
     pub leader_cache: Arc<LeaderCache>,
-    /// Forwarder for a remote leader.
+    /// Forwards requests when the leader is another node.
     pub forwarder: Forwarder,
     /// This node's statistics of the shard.
     pub stats: Arc<ShardStats>,
 }
 
-/// The leader that a send is addressed to.
+/// The leader that a request is sent to.
 #[derive(Clone, Copy)]
 pub(super) struct SendTarget {
     leader: CachedLeader,
     is_local: bool,
 }
 
-/// A send whose outcome has not been read yet. Awaiting it cannot hang, because the receiver always either
-/// replies or drops the request.
+/// A future for the outcome of sending a request once. It cannot hang, because the local actor or the
+/// forwarder always either replies or drops the request.
 pub(super) enum PendingSend<'r> {
     Local(oneshot::Receiver<LeaderReply>),
     Forwarded(oneshot::Receiver<ForwardOutcome>, &'r LeaderCache, LeaderTerm),
     QueueFull,
+    /// Nothing was sent, for example because the leader is not known yet.
     NotStarted,
 }
 
 pub(super) enum SendOutcome {
     Definite(CommandResult),
-    /// This send was not executed and can be retried.
+    /// The request was not executed and can be sent again.
     NotExecuted,
-    /// The leader may have refused a later request with the same idempotency key, or it stopped waiting for
-    /// stock from other shards. Neither this send nor any earlier send was executed.
+    /// The leader dropped the request, and no earlier copy of it was executed either. This happens if a later
+    /// request with the same idempotency key may have been refused, or if the leader gave up waiting for
+    /// stock from other shards.
     Superseded,
     Overloaded,
     Unknown,
 }
 
 impl ShardRoute {
-    /// Returns whether the shard's state machine version (version of the state machine's logic) supports `op`. If
-    /// `op` were sent anyway, a leader on an older release would fail to decode the whole forwarded batch.
+    /// Returns whether the shard's active state machine version supports `op`. If an unsupported `op` were
+    /// sent, a leader on an older release would fail to decode the whole forwarded batch.
     pub(super) fn state_machine_supports(&self, op: &ShardOp) -> bool {
         op.required_version() <= self.stats.active_state_machine_version()
     }
@@ -147,8 +149,8 @@ impl Future for PendingSend<'_> {
 }
 
 impl SendOutcome {
-    /// Returns the result of `op`, or `None` if it should be sent again. `may_have_executed` records whether
-    /// any of its sends had an unknown outcome.
+    /// Returns the result of `op`, or `None` if it should be sent again. The caller keeps `may_have_executed`
+    /// across retries. It becomes `true` once an outcome is unknown.
     pub(super) fn into_final_result(
         self,
         op: &ShardOp,
@@ -170,10 +172,12 @@ pub(super) fn time_left(deadline: Instant) -> Option<Duration> {
     deadline.checked_duration_since(Instant::now()).filter(|left| !left.is_zero())
 }
 
-/// Builds the request for one send. It expires after `timeout` or [`SENT_REQUEST_TTL`], whichever is shorter.
+/// Builds the request to the leader. It expires after `timeout` or [`SENT_REQUEST_TTL`], whichever is
+/// shorter.
 ///
-/// `sent_at` is the original arrival time even on a retry. The client may have been refused through another
-/// node meanwhile, and the leader must then reject this request as older than that refusal.
+/// Even on a retry, the request's `sent_at` is the time at which it first arrived at this node. Meanwhile the
+/// client may have resent it through another node and been refused. The leader then needs the original time
+/// to see that this copy predates the refusal and must not be executed.
 fn build_request(
     op: &ShardOp,
     cached: CachedLeader,
@@ -181,10 +185,10 @@ fn build_request(
     timeout: Duration,
 ) -> LeaderRequest {
     let now = cached.now(send_time);
-    // If the leader's clock reading arrived after `send_time` was read, `now` is the time of that reading, so
-    // measure the request's age up to then.
+    // The cached reading of the leader's clock may be newer than `send_time`. In that case `now` is that
+    // reading, so measure the request's age up to the moment when the reading was received.
     let age_ms = send_time.boot_ms.max(cached.received_at_ms).saturating_sub(arrived_at.boot_ms);
-    // The leader's clock may run up to 0.1% fast, so backdate by an extra 0.2%.
+    // `sent_at` must never be too late. The leader's clock may run 0.1% fast, so add 0.2% to the age.
     let sent_at = UnixMillis(now.0.saturating_sub(age_ms + age_ms / 500));
     let timeout =
         DurationMillis(u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX)).min(SENT_REQUEST_TTL);

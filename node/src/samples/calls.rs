@@ -1,4 +1,6 @@
-//! Samples of non-Raft RPCs, such as request forwarding, clock estimates and reports.
+//! Sample messages of the RPCs between nodes, other than Raft's. Their encodings are compared with a golden
+//! file, so that the wire format cannot change by accident. The strings that label the samples are keys in
+//! that file.
 
 use engine::command::Reserve;
 use engine::snapshot::{CappedList, MismatchKind, OpenAlarm, OpenAlarms, PaymentMismatch, PaymentStats};
@@ -263,7 +265,8 @@ fn payment_audit() -> PaymentAudit {
     PaymentAudit { alarms, mismatches: CappedList { count: 7, items: mismatches.collect() } }
 }
 
-/// Returns a `Superseded` reply. It has its own sample because [`forward_response`]'s bytes must not change.
+/// Returns a response with a `Superseded` reply. It is separate from [`forward_response`], whose bytes are
+/// already in the golden file and must not change.
 fn superseded_response() -> ForwardResponse {
     ForwardResponse {
         leader_info: None,

@@ -1,6 +1,8 @@
-//! Encoding samples of the peer calls that change the cluster or spread the directory (the leader and members
-//! of every shard). The layout (the cluster's nodes and the change in progress) has the same encoding in
-//! these calls, in the replicated state of shard 0 and in the `directory` file.
+//! Sample messages that pin the wire encoding of calls between nodes. These calls change the cluster's
+//! membership, or share the cluster view (the leader and members of every shard).
+//!
+//! The samples also cover stored data: `ClusterLayout` has the same encoding in these calls, in the
+//! replicated state of shard 0, and in the file named `directory` that stores the cluster view.
 
 use std::collections::BTreeMap;
 

@@ -1,12 +1,10 @@
-//! Admission of requests on the leader, in arrival order. Each request is answered, refused, queued for the
-//! next batch or parked (held back until it can be decided).
+//! Admits requests on a shard's leader, in arrival order. Each request is answered, refused, queued for the
+//! next batch of proposals, or parked (held back until it can be decided).
 //!
 //! A queued reservation request claims (sets aside) its units until it commits ([`super::claims`]). A request
 //! that needs claimed units is parked until the claim commits or fails ([`super::parked`]). A request is also
-//! parked if its lane (this shard's share of the product's stock) has too few units ([`super::lane_shortage`]).
-//!
-//! The key fence rejects delayed duplicates of refused requests ([`super::key_fence`]). A payment slot is
-//! capacity reserved at the payment provider for one payment.
+//! parked if its lane (this shard's share of the product's stock) has too few units
+//! ([`super::lane_shortage`]).
 
 use engine::waiting_lists::WaitingListCommand;
 use engine::{
@@ -29,8 +27,9 @@ const QUEUED_COMMANDS_MAX: usize = 100_000;
 impl<R> LeaderState<R> {
     /// Admits `requests`, the first of which arrived at `arrived_at_us`.
     ///
-    /// `is_leadership_confirmed` means that a quorum confirmed this node as leader after the requests were made. The
-    /// state then includes every write acknowledged before them, so refusals and reads can be sent at once.
+    /// `is_leadership_confirmed` means that a quorum confirmed this node as leader after the requests were
+    /// made. The state then includes every write that was acknowledged before the requests, so refusals and
+    /// query results can be sent at once.
     pub(super) fn admit_all(
         &mut self,
         engine: &Shard,
@@ -40,8 +39,9 @@ impl<R> LeaderState<R> {
     ) {
         let (request_count, backlog_before) = (requests.len(), self.backlog_len());
         self.current_arrived_at_us = arrived_at_us;
-        // Ignore the confirmation just after a batch was lost. This node may have been deposed without
-        // knowing it. The batch may also still commit, although its idempotency keys are no longer tracked.
+        // Ignore the confirmation just after Raft failed to commit a batch, because this node may have been
+        // deposed without knowing it. Also, that batch may still commit, although this node no longer tracks
+        // its idempotency keys.
         self.is_leadership_confirmed = is_leadership_confirmed && !self.is_backing_off;
         self.queued.reserve(request_count);
         let mut rest = requests.into_iter();
@@ -59,13 +59,14 @@ impl<R> LeaderState<R> {
             }
         }
         self.is_leadership_confirmed = false;
-        // Requests that did not join the backlog were decided or share the result of an in-flight duplicate.
+        // A request that was neither queued nor parked has been decided, or will get the result of an
+        // in-flight duplicate.
         let decided_count = request_count - (self.backlog_len() - backlog_before);
         ctx.record_stage(RequestStage::Queue, arrived_at_us, decided_count);
     }
 
     /// Checks that this leader is ready, and that `request` is addressed to its term and has not expired.
-    /// Returns the current log time (see [`super::clock`]).
+    /// Returns the current time on the leader's clock.
     fn validate(
         &self,
         reading: ClockReading,
@@ -99,8 +100,8 @@ impl<R> LeaderState<R> {
                 self.refuse(ctx, key.as_ref(), smallvec![waiter], &Refusal::NotReady);
             }
             ShardOp::Command(command, key_fingerprint) => {
-                // A buyer's command on a waiting list may change nothing, as a repeated or refused join does.
-                // In that case, it is answered like a query.
+                // A command on a queue, waitlist or lottery may change nothing, for example if the buyer has
+                // already joined. Such a command is answered like a query.
                 if let (Command::WaitingList(access), None) = (&command, &key_fingerprint)
                     && let Some(result) = engine.answer_without_log_entry(access)
                 {
@@ -121,8 +122,9 @@ impl<R> LeaderState<R> {
         }
     }
 
-    /// Applies deduplication, the key fence and load shedding. If the command passes, returns the waiter and
-    /// whether a payment slot was reserved for it.
+    /// Handles repeated idempotency keys, rejects delayed duplicates of refused requests, and sheds load. If
+    /// the command passes, returns the waiter and whether the command got a payment slot (capacity for one
+    /// payment at the payment provider).
     fn deduplicate_fence_and_shed(
         &mut self,
         engine: &Shard,
@@ -164,8 +166,8 @@ impl<R> LeaderState<R> {
     /// Queues a new command. A reservation request is parked instead if uncommitted requests have claimed the
     /// units that it needs, if its lane is short of units, or if others are already parked for its product.
     ///
-    /// Refusing here cannot leak a payment slot: a command gets a slot only if the applied state allows the
-    /// command.
+    /// A refusal here cannot leak a payment slot, because a command that the applied state refuses never gets
+    /// a slot.
     fn enqueue_or_park(
         &mut self,
         engine: &Shard,
@@ -189,8 +191,8 @@ impl<R> LeaderState<R> {
         };
         let product = &attempt.reserve.product;
         match engine.check_attempt(attempt, proposal.key_fingerprint.is_some()) {
-            // The request is decided by the buyer's home lane (the one lane that serves this buyer), so do
-            // not fence its key here.
+            // Another lane serves this buyer and will decide the request, so do not record the idempotency
+            // key as refused here.
             Err(refusal @ Refusal::WrongLane { .. }) => self.refuse(ctx, None, smallvec![waiter], &refusal),
             Err(refusal) if !is_lane_short(engine, product, &refusal) => {
                 self.refuse(ctx, proposal.key_fingerprint.as_ref(), smallvec![waiter], &refusal);
@@ -247,12 +249,13 @@ impl<R> LeaderState<R> {
 
     /// Rejects a delayed request whose idempotency key was, or may have been, refused since it was sent.
     ///
-    /// If the state refuses the request anyway, that refusal is returned; otherwise `Superseded` is.
-    /// `Superseded` promises that no request with the key has taken effect so far. Like a refusal, it
-    /// therefore fences the key and waits for a leadership check.
+    /// If the state refuses the request anyway, the reply is that refusal. Otherwise the reply is
+    /// `Superseded`, which promises that no request with the key has taken effect so far. To keep that
+    /// promise, the leader fences the key (rejects all requests with it that were sent earlier) and confirms
+    /// its leadership first.
     ///
-    /// `WrongLane` is never returned, because it would redirect the request to the buyer's home lane. This
-    /// shard may have refused the key before the product existed, and the home lane would not know that.
+    /// The reply is never `WrongLane`, which would redirect the request to the lane that serves the buyer.
+    /// That lane could accept a key that this shard refused before the product existed.
     fn reject_superseded(
         &mut self,
         engine: &Shard,
@@ -280,7 +283,8 @@ impl<R> LeaderState<R> {
         }
     }
 
-    /// Registers the waiter: under the proposal's key if it has one, otherwise in the proposal's metadata.
+    /// Stores the waiter under the proposal's idempotency key, or in the proposal's metadata if it has no
+    /// key.
     fn register_waiter(
         &mut self,
         proposal: Proposal,

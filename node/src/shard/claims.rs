@@ -1,5 +1,5 @@
-//! Tracks claims: the units of stock and of buyer quota that uncommitted reservation requests will take. This
-//! keeps the leader from admitting two requests for the same unit.
+//! Tracks the units that uncommitted reservation requests will take from a product's stock and from a buyer's
+//! purchase limits. These claims keep the leader from admitting two requests for the same unit.
 
 use std::collections::hash_map::Entry;
 
@@ -7,15 +7,17 @@ use engine::{Availability, StockClaim};
 
 use super::prehashed::PrehashedMap;
 
-/// Claimed units, keyed by a hash of the limit that they count against: a product's stock, or a buyer's quota
-/// for a product or product group. A hash collision only makes a request wait unnecessarily.
+/// Claimed units, keyed by a hash of the limit that they count against. That limit is a product's stock, or a
+/// buyer's purchase limit for a product or product group. A hash collision only makes a request wait
+/// unnecessarily.
 #[derive(Debug, Default)]
 pub(super) struct PendingClaims {
     claimed_units: PrehashedMap<u64, u64>,
 }
 
 impl PendingClaims {
-    /// Returns whether a reservation request fits in `availability` alongside all pending claims.
+    /// Returns whether `availability.claim` still fits within every limit once all pending claims are
+    /// counted.
     pub(super) fn allows(&self, availability: &Availability) -> bool {
         let claim = &availability.claim;
         let fits = |key: u64, free_units: u64| {

@@ -1,4 +1,4 @@
-//! The leader's clock for log time (the timestamps of log entries), and the readings that nodes exchange.
+//! The clock from which a shard's leader takes log time (the timestamps of Raft log entries).
 //!
 //! Elapsed time comes from the monotonic clock, and a new leader continues from its predecessor's log time.
 //! The leader corrects its clock by slewing (running slightly fast or slow) toward the lower median of a
@@ -47,18 +47,19 @@ pub(super) fn boot_us() -> u64 {
 /// The times that a node reports to its peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct NodeTime {
-    /// Estimate of log time, from the node's own clock if it leads, or else from a recent response of the
-    /// leader. A new leader's clock starts from it.
+    /// The node's estimate of log time. A leader reads it from its own clock, and a follower derives it from
+    /// a recent response of the leader. A new leader starts its clock from these estimates.
     pub estimate: Option<LogTimeEstimate>,
-    /// The node's wall clock. The leader slews toward it, and starts from it if no node knows log time.
-    /// Slewing toward `estimate` instead would drift without bound, because estimates always lag slightly.
+    /// The node's wall clock. The leader slews toward the nodes' wall clocks, and starts from them if no node
+    /// knows log time. Slewing toward `estimate` would drift without bound, because estimates always lag
+    /// slightly.
     pub wall: UnixMillis,
 }
 
 /// An estimate of log time in one leader term.
 ///
-/// The greatest value is the best estimate: a later term wins, then a later time, because delays only make an
-/// estimate too early.
+/// The greatest value is the best estimate. A later term wins. Within a term a later time wins, because
+/// network delays can only make an estimate too early.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct LogTimeEstimate {
     /// The leader's term.
@@ -84,7 +85,7 @@ impl NodeTime {
 
 /// Maximum slew rate, which bounds how early or late a reservation can expire.
 const SLEW_MAX_PPM: i64 = 1_000;
-/// Period over which an offset is corrected, subject to the slew limit.
+/// Period over which slewing removes an offset from the wall clocks, if [`SLEW_MAX_PPM`] allows it.
 const CORRECTION_PERIOD_MS: i64 = 10_000;
 /// Maximum plausible gap between log time and a wall clock. Beyond it, the wall clock is assumed to be wrong.
 const WALL_CLOCK_GAP_MAX: DurationMillis = DurationMillis(5_000);
@@ -102,8 +103,8 @@ impl LogClock {
     ///
     /// The clock starts at the best [`LogTimeEstimate`], and never before `last_entry_time`. It starts at the
     /// lower median of the wall clocks instead if there is no estimate, or if that median is ahead of the
-    /// estimate by at most [`WALL_CLOCK_GAP_MAX`]. One fast wall clock cannot cause this, because the lower median of
-    /// two clocks is the earlier clock.
+    /// estimate by at most [`WALL_CLOCK_GAP_MAX`]. One fast wall clock cannot move the start forward, because
+    /// even with two clocks the lower median is the earlier one.
     ///
     /// `last_entry_time` must be the timestamp of the newest log entry, not merely of the last applied one,
     /// because wall clocks are also validated against it.
@@ -112,7 +113,7 @@ impl LogClock {
         last_entry_time: UnixMillis,
         times: &[NodeTime],
     ) -> LogClock {
-        // An estimate earlier than the newest entry must be lagging.
+        // Log time has reached at least `last_entry_time`, so raise an earlier estimate to that.
         let estimate = times
             .iter()
             .filter_map(|time| time.estimate)
@@ -133,8 +134,8 @@ impl LogClock {
         self.anchor.after(DurationMillis(u64::try_from(slewed_ms).unwrap_or(0)))
     }
 
-    /// Returns the earliest [`ClockReading::boot_ms`] that [`LogClock::now`] can convert. All earlier
-    /// readings map to the clock's anchor time.
+    /// Returns the [`ClockReading::boot_ms`] at which the clock was created or last corrected.
+    /// [`LogClock::now`] treats an earlier reading as if it were taken at that moment.
     pub(crate) fn anchored_at_ms(&self) -> u64 {
         self.anchored_at_ms
     }

@@ -1,4 +1,5 @@
-//! Polls other nodes for their wall clocks and their estimates of log time (see [`super::clock`]).
+//! Polls other nodes for their wall clocks and their estimates of log time. Log time is the shard's clock,
+//! with which the leader timestamps log entries (see [`super::clock`]).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,10 +18,11 @@ use super::request::LeaderTerm;
 use crate::call;
 
 const QUORUM_TIMEOUT: Duration = Duration::from_millis(300);
-/// Extra wait for the remaining nodes once a quorum has responded. More samples improve the median.
+/// Extra wait for the remaining nodes once a quorum has responded. The leader follows the median of the wall
+/// clocks, and more samples improve that median.
 const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(30);
 
-/// Maximum round-trip time of a usable response, which bounds its staleness.
+/// A response with a longer round-trip time is discarded, because its clock readings may be too stale.
 const RTT_MAX: DurationMillis = DurationMillis(300);
 
 /// Client that reads the clocks of a shard's voters.
@@ -43,8 +45,8 @@ impl ClockPoller {
         ClockPoller { peers, shard, local_id, membership }
     }
 
-    /// Returns the times of at least a quorum, including this node's `own_time`, which was read at `read_at`.
-    /// Returns `None` if no quorum responds in time.
+    /// Returns the clock readings of at least a quorum of voters. They include `own_time`, which this node
+    /// read at `read_at`. Returns `None` if no quorum responds in time.
     pub async fn poll_quorum(&self, read_at: ClockReading, own_time: NodeTime) -> Option<Vec<NodeTime>> {
         let members = self.membership.get();
         let mut other_voters = members.all_voters();
@@ -75,8 +77,9 @@ impl ClockPoller {
         members.is_quorum(&responded).then(|| samples.into_iter().map(advance).collect())
     }
 
-    /// Returns the log time reported by the leader of `leader_term`, which may lag by up to the round-trip
-    /// time. Returns `None` if that node does not respond in time, or reports no time for that term.
+    /// Returns the log time that the leader of `leader_term` reports. The value may lag by up to the
+    /// round-trip time. Returns `None` if that node does not respond in time, or reports no time for that
+    /// term.
     pub async fn poll_leader(&self, leader_term: LeaderTerm) -> Option<UnixMillis> {
         let estimate = self.fetch(leader_term.node, Instant::now() + QUORUM_TIMEOUT).await?.estimate?;
         (estimate.term == leader_term.term).then_some(estimate.log_time)
@@ -102,13 +105,12 @@ impl ClockPoller {
 /// Adjusts a response for its round-trip time `rtt`, or discards it if it is too old.
 ///
 /// The peer read its clocks at an unknown point during the round trip, so its wall clock has since advanced
-/// by up to `rtt`. If `local_wall` is in that range, the clocks may agree, so `local_wall` replaces the
-/// peer's reading. The leader steers the timestamps of log entries toward these readings, and without the
-/// replacement they would lag by the network delay. Readings that are kept as received may lag, but never run
-/// ahead.
+/// by up to `rtt`. If `local_wall` is in that range, the two clocks may agree, so `local_wall` replaces the
+/// peer's reading. The leader steers log time toward these readings, so log time would otherwise lag by the
+/// network delay. A reading that is not replaced may lag the peer's clock, but is never ahead of it.
 ///
-/// The call's timeout cannot replace the check of `rtt`: after this process is paused, the response and the
-/// timeout become ready together.
+/// The call's timeout is not enough to discard old responses: when this process resumes after a pause, the
+/// response and the timeout become ready together.
 fn adjust_for_rtt(response: NodeTime, rtt: DurationMillis, local_wall: UnixMillis) -> Option<NodeTime> {
     let possible_wall = response.wall..=response.wall.after(rtt);
     let wall = if possible_wall.contains(&local_wall) { local_wall } else { response.wall };

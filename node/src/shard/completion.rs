@@ -1,5 +1,8 @@
 //! Replies to the waiting clients when a proposed batch is applied or lost. A batch is lost if Raft rejected
-//! it or did not report its outcome. For claims and payment slots, see [`super::admission`].
+//! it or did not report its outcome.
+//!
+//! Also releases what [`super::admission`] set aside for each command: units of stock (a claim) and capacity
+//! at the payment provider (a payment slot).
 
 use std::hint::black_box;
 
@@ -11,8 +14,8 @@ use super::leader_state::LeaderState;
 use super::message::CoreContext;
 use super::request::{LeaderReply, NotExecutedReason};
 
-/// Minimum batch size for prefetching. Applying a batch this large evicts the data that the replies need from
-/// the CPU caches.
+/// Minimum batch size at which the data for the replies is prefetched. Applying a batch this large evicts
+/// that data from the CPU caches.
 const PREFETCH_BATCH_MIN: usize = 1_000;
 
 impl<R> LeaderState<R> {
@@ -50,8 +53,9 @@ impl<R> LeaderState<R> {
             let (done, replayed) = match outcome {
                 Outcome::Done(done) => (done, false),
                 Outcome::Replayed(done) => (done, true),
-                // The command expired or needs a newer version of the state machine. Let the senders retry,
-                // because a duplicate request that waits for the same result may have a later deadline.
+                // The command missed its deadline or needs a newer state machine version. Reply that it was
+                // not executed, so that the senders can retry. A duplicate request that waits for the same
+                // result may have a later deadline.
                 Outcome::Refused(Refusal::TooLate | Refusal::NotReady) => {
                     let reply = LeaderReply::NotExecuted(NotExecutedReason::Expired);
                     waiters.into_iter().for_each(|waiter| ctx.reply(waiter.reply_to, reply.clone()));
@@ -76,7 +80,7 @@ impl<R> LeaderState<R> {
         }
     }
 
-    /// Replies to the waiters of a lost batch. Unless the loss `is_certain`, the batch may still commit.
+    /// Replies to the waiters of a lost batch. If `is_certain` is false, the batch may still commit.
     pub(super) fn on_batch_lost(&mut self, ctx: &mut CoreContext<'_, R>, nonce: u64, is_certain: bool) {
         let Some(inflight) = self.inflight.remove(nonce) else { return };
         self.is_backing_off = true;

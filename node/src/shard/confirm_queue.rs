@@ -1,11 +1,13 @@
-//! Holds back refusals and reads until a quorum confirms that this node is still the leader.
+//! Delays replies to reads and to refused commands until a quorum confirms that this node is still the
+//! leader.
 //!
-//! Refusals and reads are decided from the applied state, which is stale on a leader that was deposed without
-//! knowing it. Each reply therefore waits for a round (one poll of a quorum, see [`super::leadership_check`])
-//! that starts after the decision. One round covers all replies waiting at its start.
+//! These replies come from the applied state without a log entry. That state is stale on a leader that was
+//! deposed without knowing it. Each reply therefore waits for a round (one poll of a quorum, see
+//! [`super::leadership_check`]) that starts after the reply was computed. One round covers all replies that
+//! are waiting when it starts.
 //!
-//! A forwarded request skips this queue if the forwarding node still voted for this leader after receiving
-//! the request, and the two nodes form a quorum.
+//! A request forwarded by another node skips this queue if the two nodes form a quorum and the other node
+//! still voted for this leader after it received the request.
 
 use engine::UnixMillis;
 
@@ -14,7 +16,7 @@ use super::request::LeaderReply;
 
 pub(super) const UNCONFIRMED_REPLIES_MAX: usize = 200_000;
 
-/// A decided reply that is waiting for a leadership check.
+/// A computed reply that is waiting for a leadership check.
 #[derive(Debug)]
 pub(super) struct PendingReply<R> {
     pub(super) waiter: Waiter<R>,
@@ -67,7 +69,8 @@ impl<R> ConfirmQueue<R> {
         Some(self.round)
     }
 
-    /// Finishes `round` and returns its replies. If it failed, they wait for the next round instead.
+    /// Finishes `round` and returns its replies. If `is_leader` is false, the replies wait for the next round
+    /// instead.
     pub(super) fn finish_round(&mut self, round: u64, is_leader: bool) -> Vec<PendingReply<R>> {
         if round != self.round {
             return Vec::new();

@@ -5,11 +5,12 @@ use std::collections::VecDeque;
 /// Number of most recent indexes whose hashes are all kept.
 const RECENT_HASHES_MAX: usize = 1_024;
 /// Hashes at log indexes that are multiples of this interval are kept for longer, for comparison with a
-/// lagging replica. Every replica therefore keeps the same indexes.
+/// lagging replica. A fixed interval makes every replica keep the same indexes.
 const CHECKPOINT_INTERVAL: u64 = 64;
 const CHECKPOINTS_MAX: usize = 1_024;
 
-/// State hashes by log index: the last 1,024, plus every 64th of the last 65,536. At most 32 KiB.
+/// A replica's state hashes by log index. It keeps the last 1,024 hashes, plus every 64th of the last 65,536,
+/// in at most 32 KiB.
 #[derive(Clone, Debug, Default)]
 pub struct HashHistory {
     /// `(index, hash)` pairs, oldest first in both queues.

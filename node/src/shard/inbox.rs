@@ -19,7 +19,8 @@ use super::request::{LeaderReply, LeaderRequest, NotExecutedReason};
 const QUEUED_REQUESTS_MAX: usize = 100_000;
 /// Number of requests after which the actor yields its thread, so that load does not delay heartbeats.
 pub(crate) const REQUESTS_BEFORE_YIELD: usize = 4_096;
-/// Maximum size of a group of merged requests. Grouping amortizes prefetching and clock reads.
+/// Maximum size up to which requests are merged into one [`RequestGroup`]. The requests of a group share one
+/// clock read and one pass of memory prefetching.
 const REQUESTS_PER_GROUP_MAX: usize = 1_024;
 
 /// Internal work, handled before any client request.
@@ -49,7 +50,7 @@ pub enum InternalWork {
     Stop(oneshot::Sender<()>),
 }
 
-/// Closure that reads the core. It must be fast, because it blocks the shard.
+/// Closure that reads a [`ShardCore`]. It must be fast, because it blocks the shard.
 pub type InspectFn = Box<dyn FnOnce(&ShardCore<ReplyTo>) + Send>;
 
 /// The work and request queues of one actor. Wakeups are coalesced until the actor drains them.
@@ -63,9 +64,10 @@ pub struct ShardInbox {
     waker: Mutex<Option<Box<dyn Fn() + Send + Sync>>>,
 }
 
-/// Consecutive requests that the actor admits together.
+/// Consecutive requests that the actor handles together.
 pub(crate) struct RequestGroup {
-    /// Arrival time of the first request, as [`super::clock::ClockReading::boot_us`].
+    /// Arrival time of the first request, in microseconds on the [`super::clock::ClockReading::boot_us`]
+    /// clock.
     pub(crate) arrived_at_us: u64,
     /// Whether a quorum confirmed this node as leader after the requests were made.
     pub(crate) is_leadership_confirmed: bool,
@@ -106,8 +108,8 @@ impl RequestQueue {
 }
 
 impl ShardInbox {
-    /// Runs `read` on the core and returns its result, or `None` if the actor has stopped. `read` must be
-    /// fast, because it blocks the shard.
+    /// Runs `read` on the actor's [`ShardCore`] and returns its result, or `None` if the actor has stopped.
+    /// `read` must be fast, because it blocks the shard.
     pub async fn inspect<T: Send + 'static>(
         &self,
         read: impl FnOnce(&ShardCore<ReplyTo>) -> T + Send + 'static,
@@ -166,8 +168,8 @@ impl ShardInbox {
             .map_or(Ok(()), |(_, reply)| Err(reply))
     }
 
-    /// Queues `requests` and returns those that do not fit. `is_leadership_confirmed` means that a quorum confirmed this
-    /// node as leader after they were made.
+    /// Queues `requests` and returns those that do not fit. `is_leadership_confirmed` means that a quorum
+    /// confirmed this node as leader after the requests were made.
     pub fn push_requests<I>(&self, mut requests: I, is_leadership_confirmed: bool) -> I
     where
         I: ExactSizeIterator<Item = (LeaderRequest, ReplyTo)>,

@@ -11,7 +11,7 @@ use crate::log_entry::BatchWithNonce;
 /// Maximum number of batches in flight. Pipelining lets fsync and replication overlap.
 pub(super) const INFLIGHT_BATCHES_MAX: usize = 4;
 
-/// An admitted command that has not been proposed yet.
+/// A command that the leader has accepted but not yet proposed to Raft.
 #[derive(Debug)]
 pub(super) struct PendingProposal<R> {
     pub(super) proposal: Proposal,
@@ -21,9 +21,11 @@ pub(super) struct PendingProposal<R> {
 /// Leader-local data attached to a proposal until it completes.
 #[derive(Debug)]
 pub(super) struct ProposalMeta<R> {
-    /// The waiting client, if the command has no idempotency key. Otherwise `InflightKeys` holds it.
+    /// The client that waits for the reply. `None` if the command has an idempotency key, because
+    /// `InflightKeys` tracks those clients.
     pub(super) waiter: Option<Waiter<R>>,
-    /// Stock and buyer quota set aside for the command until it commits. Set when the command is queued.
+    /// The units set aside for the command until it commits. They count against the stock and the buyer's
+    /// purchase limit. Set when the command is queued.
     pub(super) claim: Option<StockClaim>,
     /// Arrival time, as [`super::clock::ClockReading::boot_us`].
     pub(super) arrived_at_us: u64,
@@ -47,7 +49,7 @@ pub(super) struct InflightBatches<R> {
 }
 
 impl<R> InflightBatches<R> {
-    /// Creates an empty set whose first batch gets `nonce`.
+    /// Creates an empty set whose first batch gets `first_nonce`.
     pub(super) fn new(first_nonce: u64) -> InflightBatches<R> {
         InflightBatches { next_nonce: first_nonce, by_nonce: BTreeMap::new() }
     }
@@ -78,20 +80,20 @@ impl<R> InflightBatches<R> {
         self.by_nonce.remove(&nonce)
     }
 
-    /// Removes the waiters without an idempotency key whose deadline has passed.
+    /// Removes and returns the waiting clients whose request deadline has passed.
     pub(super) fn take_expired(&mut self, now: engine::UnixMillis) -> Vec<Waiter<R>> {
         let metas = self.by_nonce.values_mut().flat_map(|inflight| &mut inflight.metas);
         metas.filter_map(|meta| meta.waiter.take_if(|waiter| waiter.not_after < now)).collect()
     }
 
-    /// Removes all batches and returns their waiters that have no idempotency key.
+    /// Removes all batches and returns the waiting clients stored in them.
     pub(super) fn drain(&mut self) -> Vec<Waiter<R>> {
         let by_nonce = std::mem::take(&mut self.by_nonce);
         by_nonce.into_values().flat_map(|inflight| inflight.metas).filter_map(|meta| meta.waiter).collect()
     }
 }
 
-/// Reverses the batch if the `NewestFirst` bug is injected.
+/// Reverses the batch if the deliberate `NewestFirst` bug is enabled to check that tests detect it.
 #[cfg(feature = "injected-bugs")]
 pub(super) fn maybe_inject_reordering<R>(batch: &mut [PendingProposal<R>]) {
     if engine::injected_bugs::is_active(engine::injected_bugs::Bug::NewestFirst) {

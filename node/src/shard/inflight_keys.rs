@@ -1,5 +1,5 @@
-//! Single-flight for idempotency keys: concurrent requests with one key wait for the first and share its
-//! result. In a [`IdempotencyFingerprint`], `scope` is the hash of the key and `request_hash` is the hash of the command.
+//! Deduplicates concurrent requests that have the same idempotency key. Later requests wait for the first one
+//! and share its result.
 
 use std::collections::hash_map::Entry;
 
@@ -32,7 +32,7 @@ pub(super) enum JoinResult<R> {
     Full(Waiter<R>),
 }
 
-/// Idempotency keys of the commands that this leader has admitted but not yet applied.
+/// Idempotency keys of the commands that this shard leader has accepted but not yet applied.
 #[derive(Debug)]
 pub(super) struct InflightKeys<R> {
     by_key_hash: PrehashedMap<[u8; 16], KeyEntry<R>>,

@@ -1,4 +1,5 @@
-//! Fences (rejects) delayed duplicates of refused requests. All times are log time; see [`super::clock`].
+//! Fences (rejects) delayed duplicates of refused requests. All times are read from the shard's clock; see
+//! [`super::clock`].
 //!
 //! A client that gets no response retries, possibly through another node, and may be refused. If its first
 //! request were admitted afterwards, it would reserve units that the client does not know about. The leader
@@ -13,12 +14,13 @@ use super::prehashed::PrehashedMap;
 /// Maximum time for which a sent request stays valid, regardless of the caller's deadline.
 pub const SENT_REQUEST_TTL: DurationMillis = DurationMillis(10_000);
 
-/// Maximum keys per generation. Two generations take about 13 MB. At 100,000 refusals per second a generation
-/// lasts two seconds, longer than most requests are in transit.
+/// Maximum keys in each of the two generations of [`RefusedKeyFence`]. Together they take about 13 MB. At
+/// 100,000 refusals per second a generation lasts two seconds, longer than most requests are in transit.
 const KEYS_PER_GENERATION_MAX: usize = 200_000;
 
-/// Recently refused keys, in two generations. After a generation is evicted, all requests sent before its end
-/// are rejected. Eviction can therefore reject a harmless old request, but never admits a delayed duplicate.
+/// Recently refused keys, kept in two maps ("generations"). When the older generation is evicted, the fence
+/// rejects all requests that were sent before that generation ended. Eviction can therefore reject a harmless
+/// old request, but never admits a delayed duplicate.
 #[derive(Debug, Default)]
 pub(super) struct RefusedKeyFence {
     current_generation: PrehashedMap<[u8; 16], UnixMillis>,
@@ -40,7 +42,7 @@ impl RefusedKeyFence {
         self.current_generation.insert(key_hash, now);
     }
 
-    /// Evicts the previous generation. All of its refusals are no later than the new cutoff time.
+    /// Evicts the previous generation, and advances `reject_all_before` to cover the evicted refusals.
     fn rotate(&mut self, now: UnixMillis) {
         // Reuse the allocation to avoid repeated rehashing as the map grows.
         std::mem::swap(&mut self.previous_generation, &mut self.current_generation);

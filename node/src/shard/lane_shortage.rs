@@ -1,9 +1,9 @@
 //! Handles requests whose lane has too few units. A lane is one shard's share of a product's stock.
 //!
-//! Other lanes may still have units, so the engine's `SoldOut` is not final. The leader parks the request,
-//! and sends the product's coordinator ([`crate::lanes`]) one inquiry on behalf of all parked requests. The
-//! coordinator either moves units to this lane, or proves that the whole product had too few units at some
-//! time after the inquiry was sent.
+//! Other lanes may still have units, so this shard's `SoldOut` refusal is not final. The leader parks (holds
+//! back) such requests. On behalf of all of them, it sends one [`UnitRequest`] to the coordinator that moves
+//! the product's stock between lanes ([`crate::lanes`]). The coordinator either moves units to this lane, or
+//! proves that the whole product had too few units at some time after the unit request was sent.
 
 use std::collections::BTreeSet;
 
@@ -21,14 +21,15 @@ use super::request::NotExecutedReason;
 /// The latest request for units that was sent to the coordinator on behalf of a product's parked requests.
 #[derive(Debug)]
 pub(super) struct UnitRequest {
-    /// Parked requests with a lower sequence number arrived before the inquiry was sent.
+    /// Comes from the counter that also gives each parked request its sequence number. Parked requests with a
+    /// lower number arrived before this unit request was sent.
     request_number: u64,
     is_answered: bool,
     /// The upper bound on the whole product's available stock, if the coordinator's answer proved a bound.
     stock_bound: Option<StockBound>,
-    /// The idempotency keys of the duplicate requests that arrived after the inquiry was sent. A duplicate
-    /// shares the parked request's result, and `stock_bound` may be older than the duplicate, so `stock_bound` must not
-    /// refuse these keys.
+    /// The idempotency keys of the duplicates (client retries) that arrived after this unit request was sent.
+    /// A duplicate gets the same result as its parked request, but `stock_bound` may be older than the
+    /// duplicate. `stock_bound` must therefore not be used to refuse these keys.
     duplicate_keys: BTreeSet<[u8; 16]>,
 }
 
@@ -39,8 +40,8 @@ impl UnitRequest {
         }
     }
 
-    /// Returns the refusal of a parked request, if the answer proves that the product had too few units at an
-    /// instant after the request arrived.
+    /// Returns the refusal of a parked request, if the coordinator's answer proves that the product had too
+    /// few units at an instant after the request arrived.
     pub(super) fn proven_refusal(
         &self,
         sequence: u64,
@@ -63,7 +64,8 @@ pub(super) fn is_lane_short(engine: &Shard, product: &ProductId, refusal: &Refus
     engine.has_lanes() && matches!(refusal, Refusal::SoldOut { .. }) && engine.lane_count(product) > 1
 }
 
-/// Returns the product of an applied `command`, if [`is_lane_short`] is true for its `refusal`.
+/// Returns the product that `command` asks for, if applying it gave a `refusal` for which [`is_lane_short`]
+/// is true.
 pub(super) fn product_with_short_lane(
     engine: &Shard,
     command: &Command,
@@ -80,7 +82,8 @@ pub(super) fn outgoing_claim(engine: &Shard, command: &Command) -> Option<StockC
     Some(engine.stock_availability(&transfer.product, u32::try_from(transfer.units).ok()?)?.claim)
 }
 
-/// Returns the units that a reservation request or an edit of a hold would take now.
+/// Returns how many more units `command` would take now. It is a reservation request or an edit of a
+/// reservation.
 pub(super) fn requested_units(engine: &Shard, command: &Command) -> u32 {
     match command {
         Command::EditReservation(edit) => edited_hold(engine, command)
@@ -104,8 +107,8 @@ fn edited_hold(engine: &Shard, command: &Command) -> Option<ReservationView> {
 }
 
 impl<R> LeaderState<R> {
-    /// Parks a request that found too few units in its lane when it was applied. Its idempotency key stays in
-    /// flight.
+    /// Parks a request that found too few units in its lane when it was applied. Its idempotency key still
+    /// counts as in flight.
     pub(super) fn park_again(
         &mut self,
         ctx: &mut CoreContext<'_, R>,
@@ -119,7 +122,7 @@ impl<R> LeaderState<R> {
         self.parked.repark(product, pending);
     }
 
-    /// Records that a duplicate of `command` has joined the request that is in flight with `key`.
+    /// Records that `command` is a duplicate of the in-flight request with `key`, and will share its result.
     pub(super) fn record_duplicate(
         &mut self,
         engine: &Shard,
@@ -134,8 +137,8 @@ impl<R> LeaderState<R> {
         }
     }
 
-    /// Sends an inquiry for each lane that has too few units for its first parked request, unless the lane's
-    /// previous inquiry is still unanswered.
+    /// Sends a unit request for each lane that has too few units for its first parked request, unless the
+    /// lane's previous unit request is still unanswered.
     pub(super) fn request_units(&mut self, engine: &Shard, ctx: &mut CoreContext<'_, R>) {
         if !engine.has_lanes() || self.parked.len() == 0 {
             return;

@@ -1,27 +1,29 @@
-//! A follower's estimate of log time (the leader's clock for timestamping batches), from polled samples.
+//! A follower's estimate of log time: the clock with which the leader timestamps log entries. The follower
+//! polls the leader for samples. If the follower becomes leader, its clock continues from the estimate.
 //!
-//! Network delay only makes a sample too early, so the sample that extrapolates to the latest time is the
+//! A sample is out of date by its network delay, so the sample that extrapolates to the latest time is the
 //! most accurate. Using any other sample would move log time back on one failover and forward on the next,
 //! which would expire reservations early.
 //!
-//! Batch timestamps are not used as samples: a batch may have waited in a log for an unknown time while there
-//! was no quorum or this node was down.
+//! The timestamps of log entries are not used as samples: an entry may have waited for an unknown time while
+//! there was no quorum or this node was down.
 
 use engine::{DurationMillis, UnixMillis};
 
 use super::clock::{ClockReading, LogTimeEstimate};
 use super::request::LeaderTerm;
 
-/// Length of a sample window. A sample counts for up to two windows, and the estimate expires after one
-/// window without samples. The leader's clock runs at most 0.1% fast or slow, so the error is within 20 ms.
+/// Samples are grouped into windows of this length, and the estimate uses the current and the previous
+/// window. The estimate expires after one window without samples. The leader's clock runs at most 0.1% fast
+/// or slow, so it drifts by at most 20 ms over two windows.
 const SAMPLE_WINDOW: DurationMillis = DurationMillis(10_000);
 
-/// Estimate of the clock of the latest known leader term.
+/// An estimate of the clock of the most recent known leader.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct LeaderClockEstimate {
     leader_term: Option<LeaderTerm>,
     last_sample_ms: u64,
-    /// Best sample of the current window.
+    /// The sample of the current window that extrapolates to the latest time.
     best_sample: Option<ClockSample>,
     previous_best_sample: Option<ClockSample>,
     window_start_ms: u64,

@@ -1,4 +1,4 @@
-//! The term, clock and secret that a ready leader publishes so that nodes can address requests to it.
+//! The information that a shard's leader publishes so that other nodes can send requests to it.
 
 use bincode::{Decode, Encode};
 use engine::UnixMillis;
@@ -10,14 +10,14 @@ use super::request::{LeaderTerm, ShardSecret};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderInfo {
     pub leader_term: LeaderTerm,
-    /// The leader's clock for log time, which timestamps log entries.
+    /// The clock that the leader uses to timestamp log entries.
     pub clock: LogClock,
     /// The shard's secret for hashing idempotency keys.
     pub secret: ShardSecret,
 }
 
 impl LeaderInfo {
-    /// Returns the wire form, with the log time at `reading`.
+    /// Returns the wire form. `reading` is the current local time, from which the leader's time is computed.
     pub fn to_response(&self, reading: ClockReading) -> LeaderInfoResponse {
         LeaderInfoResponse {
             leader_term: self.leader_term,
@@ -31,8 +31,8 @@ impl LeaderInfo {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct LeaderInfoResponse {
     pub leader_term: LeaderTerm,
-    /// The leader's log time when it responded.
+    /// The time on the leader's clock when it responded.
     pub now: UnixMillis,
-    /// The shard's secret, which senders need to fingerprint idempotency keys.
+    /// The shard's secret for hashing idempotency keys.
     pub secret: ShardSecret,
 }

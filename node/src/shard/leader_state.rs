@@ -1,7 +1,4 @@
 //! Volatile state of a shard's leader, dropped when its term ends.
-//!
-//! [`super::admission`] explains claims, parked requests, payment slots and the key fence. Log time is the
-//! clock that timestamps batches; see [`super::clock`].
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -27,33 +24,36 @@ use crate::log_entry::{self, BatchWithNonce};
 /// State of one leader term.
 pub(super) struct LeaderState<R> {
     pub(super) leader_term: LeaderTerm,
-    /// Whether this term's first entry is applied. Until then the state may be stale.
+    /// Whether this term's first log entry is applied. Until then the shard's state may be stale.
     pub(super) is_ready: bool,
-    /// Clock that timestamps batches. `None` until it is anchored (given its start time), which needs the
-    /// clock readings of a quorum.
+    /// The clock that timestamps each batch of commands. It is `None` until it is anchored (given its start
+    /// time). Anchoring needs the clock readings of a quorum.
     pub(super) clock: Option<LogClock>,
-    /// Difference between the earliest and latest wall clock of the nodes at the last poll.
+    /// Difference between the earliest and latest wall clock of the nodes, when their clocks were last read.
     pub(super) clock_spread: DurationMillis,
-    /// Clock readings of a quorum and when they were received. Held until the leader is ready, because the
-    /// timestamp of the newest log entry is unknown before then.
+    /// The clock readings of a quorum, and when they were received. They are kept until `is_ready` is set,
+    /// because anchoring also needs the timestamp of the newest log entry.
     node_times: Option<(ClockReading, Vec<NodeTime>)>,
     /// Commands waiting for the next batch.
     pub(super) queued: VecDeque<PendingProposal<R>>,
     pub(super) inflight: InflightBatches<R>,
+    /// Requests that are held back until it is known whether there is stock for them.
     pub(super) parked: ParkedRequests<R>,
+    /// Units of stock that are set aside (claimed) for commands that have not committed yet.
     pub(super) claims: PendingClaims,
     pub(super) inflight_keys: InflightKeys<R>,
     pub(super) unconfirmed_replies: ConfirmQueue<R>,
+    /// Remembers refused idempotency keys, so that a delayed duplicate of a refused request is rejected too.
     pub(super) key_fence: RefusedKeyFence,
     pub(super) payment_admission: SharedPaymentAdmission,
-    /// Arrival time of the requests being admitted, as [`ClockReading::boot_us`].
+    /// Arrival time of the requests that are being processed now, as [`ClockReading::boot_us`].
     pub(super) current_arrived_at_us: u64,
-    /// Whether a quorum confirmed this node as leader after the requests being admitted were made.
+    /// Whether a quorum confirmed this node as leader after the requests being processed were made.
     pub(super) is_leadership_confirmed: bool,
-    /// Whether the next flush proposes a batch even if it has no commands.
+    /// Whether the next flush proposes a batch even without commands, to advance the shard's replicated time.
     pub(super) should_advance_time: bool,
-    /// Whether a node is short of memory, so that new reservations and requests to join a waiting list are
-    /// rejected.
+    /// Whether a member node of this shard is short of memory. If so, new reservations and requests to join a
+    /// waiting list are rejected.
     pub(super) is_short_of_memory: bool,
     /// Set when Raft fails to commit a batch, which suggests that this node is no longer the leader. Suspends
     /// proposing until the next timer tick, to avoid a tight loop of failures.
@@ -62,8 +62,8 @@ pub(super) struct LeaderState<R> {
 }
 
 impl<R> LeaderState<R> {
-    /// Creates the state for a new term. Its first batch gets `nonce`, and no batch exceeds
-    /// `batch_weight_max` in [`log_entry::weight`].
+    /// Creates the state for a new term. The term's first batch is identified by `first_nonce`.
+    /// `batch_weight_max` limits a batch's size, measured as the sum of its [`log_entry::command_weight`]s.
     pub(super) fn new(
         leader_term: LeaderTerm,
         is_ready: bool,
@@ -95,7 +95,7 @@ impl<R> LeaderState<R> {
         }
     }
 
-    /// Resumes proposing after a lost batch.
+    /// Resumes proposing after Raft failed to commit a batch.
     pub(super) fn end_backoff(&mut self) {
         self.is_backing_off = false;
     }
@@ -114,7 +114,7 @@ impl<R> LeaderState<R> {
         self.queued.len() + self.parked.len()
     }
 
-    /// Returns the log time, or `None` until the leader is ready and its clock is anchored.
+    /// Returns the time on `clock`, or `None` until the leader is ready and the clock is anchored.
     pub(super) fn now(&self, reading: ClockReading) -> Option<UnixMillis> {
         #[cfg(feature = "injected-bugs")]
         if engine::injected_bugs::is_active(engine::injected_bugs::Bug::WallClock) {
@@ -123,8 +123,8 @@ impl<R> LeaderState<R> {
         if self.is_ready { self.clock.as_ref().map(|clock| clock.now(reading)) } else { None }
     }
 
-    /// Corrects or anchors the clock with `times`, which is empty if no quorum responded. If the clock was
-    /// already anchored, returns the difference between the earliest and latest wall clock.
+    /// Corrects or anchors the clock with the nodes' clock readings. `times` is empty if no quorum responded.
+    /// If the clock was already anchored, returns the difference between the earliest and latest wall clock.
     pub(super) fn on_node_times(
         &mut self,
         reading: ClockReading,
@@ -141,7 +141,7 @@ impl<R> LeaderState<R> {
         None
     }
 
-    /// Anchors the clock once the leader is ready and node times have arrived.
+    /// Anchors the clock if the leader is ready and a quorum's clock readings have arrived.
     pub(super) fn try_anchor_clock(&mut self, reading: ClockReading, last_entry_time: UnixMillis) {
         let Some((received_at, times)) = self.node_times.take_if(|_| self.is_ready) else { return };
         let elapsed = DurationMillis(reading.boot_ms.saturating_sub(received_at.boot_ms));
@@ -151,7 +151,8 @@ impl<R> LeaderState<R> {
         self.clock = Some(clock);
     }
 
-    /// Sends `reply` after the next successful leadership check, or immediately if `is_leadership_confirmed` is set.
+    /// Sends `reply` once a quorum has confirmed that this node still leads. If `is_leadership_confirmed` is
+    /// set, sends it immediately.
     pub(super) fn reply_when_confirmed(
         &mut self,
         ctx: &mut CoreContext<'_, R>,
@@ -171,7 +172,7 @@ impl<R> LeaderState<R> {
         self.unconfirmed_replies.push(PendingReply { waiter, reply });
     }
 
-    /// Refuses `waiters` and fences earlier requests with `key`.
+    /// Calls [`LeaderState::fence_and_reply`] with `refusal` as the reply.
     pub(super) fn refuse(
         &mut self,
         ctx: &mut CoreContext<'_, R>,
@@ -182,7 +183,8 @@ impl<R> LeaderState<R> {
         self.fence_and_reply(ctx, key, waiters, &LeaderReply::Refused(refusal.clone()));
     }
 
-    /// Fences earlier requests with `key` and sends `reply` to `waiters` once leadership is confirmed.
+    /// Records `key` as refused, so that requests with this key that were sent before now are rejected too.
+    /// Sends `reply` to `waiters` once leadership is confirmed.
     pub(super) fn fence_and_reply(
         &mut self,
         ctx: &mut CoreContext<'_, R>,
@@ -198,7 +200,7 @@ impl<R> LeaderState<R> {
         }
     }
 
-    /// Removes and returns all waiters of `proposal`.
+    /// Removes and returns the callers that wait for the result of `proposal`.
     pub(super) fn take_waiters(&mut self, proposal: &Proposal, meta: ProposalMeta<R>) -> Waiters<R> {
         match &proposal.key_fingerprint {
             Some(key) => self.inflight_keys.remove(key),
@@ -206,7 +208,7 @@ impl<R> LeaderState<R> {
         }
     }
 
-    /// Queues `pending` for the next batch and acquires its claim.
+    /// Queues `pending` for the next batch, and sets aside the units in `claim` for it.
     pub(super) fn enqueue(&mut self, mut pending: PendingProposal<R>, claim: Option<StockClaim>) {
         claim.iter().for_each(|claim| self.claims.acquire(claim));
         pending.meta.claim = claim;
@@ -217,8 +219,9 @@ impl<R> LeaderState<R> {
         meta.claim.iter().for_each(|claim| self.claims.release(claim));
     }
 
-    /// Releases the payment slot of `proposal`, if it has one. Do not call this if the outcome is unknown,
-    /// because the payment may still start. Payment admission bounds the slots that can leak this way.
+    /// Releases the capacity that was reserved for `proposal` in the queue of payment provider calls, if any.
+    /// Do not call this if the proposal's outcome is unknown, because the payment may still start. The
+    /// capacity then stays reserved, but `payment_admission` limits how much can leak this way.
     pub(super) fn release_payment_slot(&self, proposal: &Proposal, meta: &ProposalMeta<R>) {
         if let Some(account) = proposal
             .command
@@ -281,8 +284,8 @@ impl<R> LeaderState<R> {
         let arrival_times: Vec<u64> = metas.iter().map(|meta| meta.arrived_at_us).collect();
         ctx.record_queue_latency(&arrival_times);
         let command_count = proposals.len();
-        // Use the shard's active version of the state machine's logic. Other nodes may not support a newer
-        // version.
+        // Use the state machine version that the shard has activated, because other nodes may not support a
+        // newer version.
         let batch = Arc::new(BatchWithNonce {
             nonce,
             batch: Batch { now, state_machine_version: engine.state_machine_version(), proposals },
@@ -297,7 +300,7 @@ impl<R> LeaderState<R> {
         });
     }
 
-    /// Replies to expired waiters and drops expired commands that were not proposed yet.
+    /// Replies to callers whose deadline has passed, and drops expired commands that were not yet proposed.
     pub(super) fn time_out_requests(&mut self, ctx: &mut CoreContext<'_, R>) {
         let Some(now) = self.now(ctx.clock_reading) else { return };
         let mut expired = self.take_queued(|pending| pending.proposal.not_after < now);
@@ -326,7 +329,7 @@ impl<R> LeaderState<R> {
         removed
     }
 
-    /// Ends the term. Waiters on in-flight batches get `Unknown`, and all others get `NotLeader`.
+    /// Ends the term. Callers whose commands were already proposed get `Unknown`. All others get `NotLeader`.
     pub(super) fn step_down(mut self, ctx: &mut CoreContext<'_, R>) {
         let queued = self.take_queued(|_| true);
         for pending in queued.into_iter().chain(self.parked.drain()) {

@@ -1,10 +1,10 @@
-//! Checks that a quorum still votes for this node's leader term, similar to Raft's ReadIndex. One such check
-//! is a round.
+//! Checks that this node is still the leader, by asking whether a quorum still votes for it in its term. This
+//! is similar to Raft's ReadIndex. One such check is called a round.
 //!
 //! A node records a vote before announcing it. A node that still reports this term has therefore not helped
 //! elect a later leader. If a quorum reports the term, no later leader existed when the round started.
 //! openraft's own check is not used: it waits for each node's Raft task, and it can match a response to the
-//! wrong request (ADR 5).
+//! wrong request (see `docs/adr/0005-refusals.md`).
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -25,12 +25,12 @@ use super::request::LeaderTerm;
 use super::state_machine::Raft;
 
 const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
-/// Time to wait for the `fastest` nodes before querying all other voters too.
+/// Time to wait for the voters that were fastest last time, before querying all other voters too.
 const HEDGE_DELAY: Duration = Duration::from_millis(5);
-/// Number of rounds after which all voters are queried at once, to find the fastest again.
+/// Once in this many rounds, all voters are queried at once to find out which are now the fastest.
 const QUERY_ALL_EVERY_ROUNDS: u64 = 100;
 
-/// Quorum check of a leader term for one shard.
+/// Confirms with a quorum that this node still leads one shard.
 pub struct LeadershipCheck {
     peers: PeerPool,
     shard: ShardId,
@@ -104,9 +104,10 @@ impl LeadershipCheck {
         self.fastest_voters.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the membership, if it is up to date and this node still votes for `leader_term`.
+    /// Returns the Raft group's membership, if it is up to date and this node still votes for `leader_term`.
     fn current_membership(&self, leader_term: LeaderTerm) -> Option<Arc<StoredMembership>> {
-        // Read the Raft metrics first, since the log is never behind them.
+        // Read the Raft metrics before the log. The log is updated first, so it then shows any membership
+        // change that the metrics missed.
         let membership = Arc::clone(&self.raft.get()?.server_metrics().borrow_watched().membership_config);
         let is_current =
             !is_membership_outdated(*membership.log_id(), self.log.latest_membership(), leader_term);

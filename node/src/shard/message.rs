@@ -1,6 +1,4 @@
-//! Inputs and outputs of a shard's decision logic, [`super::core::ShardCore`].
-//!
-//! For log time, see [`super::clock`]. For the leadership check, see [`super::leadership_check`].
+//! Inputs and outputs of a shard's decision logic, [`super::core::ShardCore`] ("the core").
 
 use std::sync::Arc;
 
@@ -13,7 +11,7 @@ use super::request::{LeaderReply, LeaderRequest, LeaderTerm};
 use super::stats::RequestStage;
 use crate::log_entry::BatchWithNonce;
 
-/// Input to the core. `R` is the reply handle type.
+/// Input to the core. `R` is the type of the handle through which a request is answered.
 #[derive(Debug)]
 pub enum ShardMessage<R> {
     /// The shard's known leader changed. It may be this node or another.
@@ -26,17 +24,18 @@ pub enum ShardMessage<R> {
     Requests {
         /// Arrival time of the first request, as [`ClockReading::boot_us`].
         arrived_at_us: u64,
-        /// Whether this node was confirmed as leader of the addressed term after the requests were made.
+        /// Whether a quorum confirmed this node as leader after the requests were made. The confirmation is
+        /// for the term that the requests are addressed to.
         is_leadership_confirmed: bool,
         requests: Vec<(LeaderRequest, R)>,
     },
-    /// Raft rejected a batch that this node proposed, or did not report its outcome.
+    /// Raft rejected a batch of commands that this node proposed, or did not report its outcome.
     BatchLost {
         nonce: u64,
         /// Whether the batch is definitely in no node's log. Otherwise it may still commit.
         is_certainly_lost: bool,
     },
-    /// A round of the leadership check finished.
+    /// A round of the leadership check, which asks a quorum whether this node still leads, has finished.
     LeadershipCheckFinished {
         round: u64,
         /// The term in which the round started.
@@ -44,14 +43,16 @@ pub enum ShardMessage<R> {
         /// Whether a quorum confirmed this node as leader after the round started.
         is_leader: bool,
     },
-    /// Clock readings of a quorum that includes this node. Empty if no quorum responded.
+    /// The result of [`ShardAction::PollNodeTimes`]: the clock readings of a quorum that includes this node.
+    /// Empty if no quorum responded.
     NodeTimes(Vec<NodeTime>),
-    /// The shard's leader reported its log time.
+    /// The shard's leader reported its log time (the clock that timestamps its log entries).
     LeaderTime {
         leader_term: LeaderTerm,
         log_time: UnixMillis,
     },
-    /// Requests a batch, even an empty one, so that due timers fire. Ignored while a batch is in flight.
+    /// Asks the leader to propose a batch, even an empty one, because timers fire only when a batch is
+    /// applied. Ignored while a batch is in flight.
     AdvanceTime,
     /// Whether a node is short of memory. During a shortage, the leader rejects new reservations and requests
     /// to join a waiting list.
@@ -60,8 +61,8 @@ pub enum ShardMessage<R> {
     UnitRequestAnswered {
         product: ProductId,
         request_number: u64,
-        /// An upper bound on the product's available units in all shards, if there are too few. `None` if
-        /// units have arrived or the request failed.
+        /// If the product has too few units, an upper bound on its available units in all shards together.
+        /// `None` if this shard has received more units or the request failed.
         stock_bound: Option<StockBound>,
     },
     Tick,
@@ -69,7 +70,7 @@ pub enum ShardMessage<R> {
 
 #[derive(Clone, Debug)]
 pub struct CommittedEntry {
-    /// The entry's position in the log and its proposer.
+    /// The entry's term and index, and the node that proposed it.
     pub log_id: LogId,
     /// The batch, or `None` for a blank or membership entry.
     pub batch: Option<Arc<BatchWithNonce>>,
@@ -97,18 +98,17 @@ pub enum ShardAction<R> {
     /// Polls the remote leader for its log time.
     PollLeaderTime(LeaderTerm),
     /// Requests more units for this shard's lane (its share of a product's stock). The request goes to the
-    /// product's coordinator, which moves stock between lanes. The caller must always respond with
-    /// [`ShardMessage::UnitRequestAnswered`].
+    /// coordinator that moves the product's stock between lanes. The code that performs this action must
+    /// always respond with [`ShardMessage::UnitRequestAnswered`].
     RequestUnits {
         product: ProductId,
-        /// Identifies the request.
         request_number: u64,
         demand: LaneDemand,
     },
     Reply(R, LeaderReply),
-    /// Publishes new events. `None` means that events occurred but were not collected.
+    /// Publishes new events. `None` means that there are new events, but the core did not keep copies.
     PublishEvents(Option<Vec<Event>>),
-    /// Records the latency of requests that completed a stage.
+    /// Records the latency of requests that completed a processing stage.
     RecordStage {
         stage: RequestStage,
         /// Time spent in the stage.
@@ -117,7 +117,8 @@ pub enum ShardAction<R> {
     },
 }
 
-/// The timers of the applied state, such as reservation expiries. Input to the expiry actor.
+/// The shard's timers, such as reservation expiries. The task that sends [`ShardMessage::AdvanceTime`] uses
+/// them to decide when to do so.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimerDeadlines {
     /// The earliest deadline.
@@ -146,7 +147,7 @@ impl<R> CoreContext<'_, R> {
         }
     }
 
-    /// Records the queue latency of requests that were just proposed or decided, given their arrival times.
+    /// Records how long requests waited between their arrival and now, when they were proposed or answered.
     pub(super) fn record_queue_latency(&mut self, arrival_times: &[u64]) {
         for run in arrival_times.chunk_by(|previous, next| previous == next) {
             self.record_stage(RequestStage::Queue, run[0], run.len());

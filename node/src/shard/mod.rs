@@ -1,8 +1,9 @@
-//! The state and logic of one shard replica, which the inventory actor drives.
+//! The state and logic of one shard replica. Each replica has an actor (the inventory actor) that runs this
+//! code.
 //!
-//! [`core`] admits requests while this node leads and applies committed entries. It is synchronous and uses
-//! no threads, clocks or I/O. [`state_machine`] passes committed entries from openraft to the actor's
-//! [`inbox`].
+//! [`core`] applies committed Raft entries. While this node is the leader, it also decides which requests to
+//! propose. It is synchronous and uses no threads, clocks or I/O. [`state_machine`] passes committed entries
+//! from openraft to the actor's [`inbox`].
 
 mod admission;
 mod claims;

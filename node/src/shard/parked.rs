@@ -1,8 +1,9 @@
-//! Parked requests, which wait in arrival order for units of stock.
+//! Parked reservation requests, which wait in arrival order for units of stock.
 //!
-//! A request waits either to learn whether an uncommitted request takes the units, or because its lane (this
-//! shard's share of the product's stock) has too few units. In the second case, the leader sends an inquiry
-//! to the coordinator of the product's lanes, which can move units here ([`super::lane_shortage`]).
+//! A request is parked for one of two reasons. An earlier, uncommitted request may take the same units. Or
+//! this shard's share of the product's stock (its lane) has too few units. In the second case, the leader
+//! sends a [`UnitRequest`] to the task that moves units between the product's lanes; see
+//! [`super::lane_shortage`].
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -19,12 +20,13 @@ pub(super) const PARKED_REQUESTS_MAX: usize = 100_000;
 /// again.
 #[derive(Debug)]
 pub(super) struct ParkedRequests<R> {
-    /// No queue is empty.
+    /// A queue is removed as soon as it is empty.
     queues: BTreeMap<ProductId, ParkedQueue<R>>,
     len: usize,
     /// Lower bound on the deadlines, used to skip expiry scans.
     earliest_deadline: UnixMillis,
-    /// Numbers the parked requests and the inquiries, to tell which came first.
+    /// The next sequence number. Parked requests and [`UnitRequest`]s share this counter, so their numbers
+    /// show which came first.
     next_sequence: u64,
 }
 
@@ -110,8 +112,8 @@ impl<R> ParkedRequests<R> {
         self.queues.get_mut(product)?.unit_request.as_mut()
     }
 
-    /// Records the answer to inquiry `number`, unless the requests that caused the inquiry are no longer
-    /// parked.
+    /// Records the answer to the [`UnitRequest`] numbered `request_number`. Does nothing if the requests that
+    /// needed the units are no longer parked.
     pub(super) fn record_answer(
         &mut self,
         product: &ProductId,
@@ -123,7 +125,7 @@ impl<R> ParkedRequests<R> {
         }
     }
 
-    /// Calls `update` for each queue, in product order. It may remove requests.
+    /// Calls `update` for each queue, in product order. `update` may remove requests from the queue.
     pub(super) fn update_queues(&mut self, mut update: impl FnMut(&ProductId, &mut ParkedQueue<R>)) {
         self.len = 0;
         self.queues.retain(|product, queue| {

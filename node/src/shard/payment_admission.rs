@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use engine::{AccountName, DurationMillis};
 
-/// Admission control backed by this node's queue of provider calls.
+/// Decides whether a new payment may start, based on this node's queue of calls to the payment provider.
 pub trait PaymentAdmission: Send + Sync {
-    /// Tries to reserve capacity to serve a new payment on `account` within `timeout`.
+    /// Tries to reserve enough of the provider account's rate limit to serve a new payment within `timeout`.
     fn try_admit(&self, account: &AccountName, timeout: DurationMillis) -> bool;
 
-    /// Releases the capacity reserved for a payment whose command had no effect.
+    /// Releases the capacity that [`Self::try_admit`] reserved, if the request to pay had no effect after
+    /// all.
     fn release(&self, account: &AccountName);
 }
 

@@ -3,7 +3,8 @@
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
-/// Map whose keys are hashes computed with a secret. Clients cannot predict them, so rehashing adds nothing.
+/// A map whose keys are already hashes, computed with a secret. Clients cannot predict the keys or force
+/// collisions, so the map does not hash them again.
 pub(super) type PrehashedMap<K, V> = HashMap<K, V, BuildHasherDefault<IdentityHasher>>;
 
 /// Hasher that uses the first eight bytes of a key as its hash.

@@ -1,4 +1,4 @@
-//! Submits batches to Raft strictly in order, and awaits their results concurrently.
+//! Submits batches of commands to Raft strictly in order, and awaits their results concurrently.
 
 use std::sync::{Arc, OnceLock};
 
@@ -16,6 +16,7 @@ use super::request::LeaderTerm;
 use super::state_machine::Raft;
 
 pub(crate) struct ProposeRequest {
+    /// Identifies the batch if it has to be reported as lost.
     pub(crate) nonce: u64,
     pub(crate) leader_term: LeaderTerm,
     pub(crate) payload: Payload,
@@ -35,8 +36,8 @@ pub(crate) struct ProposerTask {
 }
 
 impl Proposer {
-    /// Creates a proposer. It reports a batch to `inbox` as lost if Raft rejects it or its outcome is
-    /// unknown.
+    /// Creates a proposer. If Raft rejects a batch or does not report its outcome, the proposer sends
+    /// `BatchLost` to `inbox`.
     pub(crate) fn new(raft: Arc<OnceLock<Raft>>, inbox: Arc<ShardInbox>) -> Proposer {
         let (queue, receiver) = mpsc::channel(4 * INFLIGHT_BATCHES_MAX);
         let task = ProposerTask { queue: receiver, raft, inbox: Arc::clone(&inbox) };
@@ -48,8 +49,8 @@ impl Proposer {
         self.task.take()
     }
 
-    /// Queues a batch. If the queue is full, the batch is reported as definitely lost. That can happen only
-    /// when several terms follow in quick succession.
+    /// Queues a batch, or reports it as certainly lost if the queue is full. The queue has room for the
+    /// in-flight batches of four terms, so it fills only when terms change in quick succession.
     pub(crate) fn propose(&self, request: ProposeRequest) {
         if let Err(mpsc::error::TrySendError::Full(request) | mpsc::error::TrySendError::Closed(request)) =
             self.queue.try_send(request)
@@ -81,12 +82,12 @@ impl ProposerTask {
         }
     }
 
-    /// Enqueues a batch in Raft and returns a future for its nonce and result: `None` if it was applied, or
-    /// `Some(is_certainly_lost)` if it was lost.
+    /// Enqueues a batch in Raft. The returned future yields the batch's nonce together with `None` if the
+    /// batch was applied, `Some(true)` if it is certainly lost, or `Some(false)` if it may still commit.
     async fn submit(&self, request: ProposeRequest) -> impl Future<Output = (u64, Option<bool>)> + use<> {
         let (responder, write_result) = ProgressResponder::complete_only();
         let submitted = match self.raft.get() {
-            // The group is not running yet, so it has no leader.
+            // Raft has not started on this replica yet, so the batch is certainly lost.
             None => Err(true),
             Some(raft) => {
                 let write = raft.write(request.payload).with_leader(LeaderId::from(request.leader_term));

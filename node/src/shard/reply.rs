@@ -1,4 +1,5 @@
-//! Reply handles for local callers and for forwarded batches of requests.
+//! Handles through which a shard replies to a request. The request comes either from a caller on this node or
+//! from a batch that another node forwarded.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -60,7 +61,7 @@ impl ReplyTo {
     fn complete(&mut self, reply: LeaderReply) {
         match self.0.take() {
             None => {}
-            // The caller may have stopped waiting.
+            // A failed send is ignored, because it only means that the caller stopped waiting.
             Some(ReplyTarget::Local(sender)) => drop(sender.send(reply)),
             Some(ReplyTarget::Single(on_complete)) => on_complete(vec![reply]),
             Some(ReplyTarget::Group(group, index)) => group.complete(index, reply),

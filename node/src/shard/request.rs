@@ -1,4 +1,5 @@
-//! Requests to a shard's leader, and its replies. Their times are log time; see [`super::clock`].
+//! Requests to a shard's leader, and its replies. All times are in log time, the clock that the leader uses
+//! to timestamp log entries; see [`super::clock`].
 
 use bincode::{Decode, Encode};
 use engine::{Command, IdempotencyFingerprint, IdempotencyScope, Query, Refusal, ShardResponse, UnixMillis};
@@ -23,8 +24,8 @@ impl From<LeaderTerm> for LeaderId {
     }
 }
 
-/// An operation on a shard. `K` is the idempotency key: an [`IdempotencyScope`] from the caller, or the
-/// [`IdempotencyFingerprint`] that the leader receives.
+/// An operation on a shard. `K` is the type of the idempotency key. Callers supply an [`IdempotencyScope`],
+/// and the leader receives its hash, an [`IdempotencyFingerprint`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ShardOp<K = IdempotencyScope> {
     /// A command with an optional idempotency key.
@@ -46,7 +47,7 @@ impl ShardOp {
         }
     }
 
-    /// Returns the version of the state machine's logic that a leader needs to decode this operation.
+    /// Returns the lowest state machine version that a leader needs to decode this operation.
     pub fn required_version(&self) -> u16 {
         match self {
             ShardOp::Command(command, _) => command.required_state_machine_version(),
@@ -101,13 +102,14 @@ pub enum NotExecutedReason {
     Expired,
     /// A queue or the payment provider is at capacity.
     Overloaded,
-    /// Either a later request with the same idempotency key was (or may have been) refused, or the leader
-    /// stopped waiting for stock from other shards. No request sent so far with that key has taken effect in
-    /// this shard, or will.
+    /// No request sent so far with this idempotency key has taken effect in this shard, and none will. The
+    /// leader gives this reason in two cases: a later request with the same key was (or may have been)
+    /// refused, or the leader stopped waiting for stock from other shards.
     Superseded,
 }
 
-/// Random key for hashing client-chosen values. Knowing it allows forcing collisions, so `Debug` redacts it.
+/// A shard's random key for hashing client-chosen values. A client that knew the key could force hash
+/// collisions, so `Debug` redacts it.
 #[derive(Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct ShardSecret(pub [u8; 16]);
 

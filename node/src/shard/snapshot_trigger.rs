@@ -10,7 +10,7 @@ pub struct SnapshotTrigger {
     /// Minimum log size between two snapshots.
     min_log_bytes: u64,
     snapshot_bytes: u64,
-    /// Margin added to the threshold, in units of 1/32 of it.
+    /// The threshold is raised by this many steps, each 1/32 of the threshold.
     stagger_steps: u64,
     log_bytes: u64,
 }
@@ -23,7 +23,7 @@ impl SnapshotTrigger {
     /// the same entry and slow down together. The same applies to equally busy shards on one node.
     pub fn new(min_log_bytes: u64, snapshot_bytes: u64, node: NodeId, shard: ShardId) -> SnapshotTrigger {
         let replica_number = (node % 8) + u64::from(shard.0) * 3;
-        // Multiplying by 5 gives consecutive numbers margins that are far apart.
+        // Multiplying by 5 modulo 8 spreads the margins, so that consecutive replica numbers differ widely.
         SnapshotTrigger { min_log_bytes, snapshot_bytes, stagger_steps: replica_number * 5 % 8, log_bytes: 0 }
     }
 

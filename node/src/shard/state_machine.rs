@@ -23,13 +23,13 @@ use super::inbox::{InternalWork, ShardInbox};
 use super::message::CommittedEntry;
 use crate::journal::Journal;
 
-/// One shard's Raft handle.
 pub type Raft = openraft::Raft<RaftTypes, ShardStateMachine>;
 /// A snapshot's metadata and file.
 pub type Snapshot = openraft::alias::SnapshotOf<RaftTypes, SnapshotFile>;
 
-/// Limits on the entries passed to the actor at once, so that other tasks on its thread can run in between. A
-/// full batch is about 500 KB and takes a few milliseconds (docs/performance.md).
+/// Limits on the entries passed to the actor at once, so that other tasks on its thread can run in between.
+/// The last entry can take a batch past the byte limit. A full batch is about 500 KB and takes a few
+/// milliseconds (docs/performance.md).
 const APPLY_ENTRIES_MAX: usize = 64;
 const APPLY_BYTES_MAX: u64 = 256 << 10;
 /// Initial and maximum backoff for retrying a snapshot on a full disk.
@@ -53,7 +53,8 @@ pub struct ShardStateMachine {
 }
 
 impl ShardStateMachine {
-    /// Creates a state machine for the actor behind `inbox`, whose state is loaded from `snapshot` or empty.
+    /// Creates a state machine that passes entries to the actor behind `inbox`. `snapshot` describes the
+    /// snapshot that the actor's state was loaded from, and is `None` if that state is empty.
     pub(crate) fn new(
         shard: ShardId,
         inbox: Arc<ShardInbox>,
@@ -82,8 +83,8 @@ impl ShardStateMachine {
         self
     }
 
-    /// Returns a token that is cancelled when openraft drops the state machine, which can happen after Raft's
-    /// shutdown has returned.
+    /// Returns a token that is cancelled when openraft drops the state machine. The drop can happen after
+    /// Raft's shutdown has returned.
     pub(crate) fn dropped_token(&self) -> CancellationToken {
         self.shutdown.clone()
     }
@@ -128,8 +129,8 @@ impl ShardStateMachine {
         Ok((CommittedEntry { log_id, batch }, bytes))
     }
 
-    /// Exits the process if `batch` activates a state machine version (version of the state machine's logic) that
-    /// this node does not support. Otherwise its state would diverge, and later entries might not decode.
+    /// Exits the process if `batch` activates a state machine version that this node does not support. If the
+    /// node continued, its state would diverge, and later entries might not decode.
     fn check_state_machine_version(&self, log_id: LogId, batch: &Batch) {
         let (shard, max_state_machine_version) = (self.shard, self.max_state_machine_version);
         if let Some(version) =
@@ -224,8 +225,9 @@ impl RaftStateMachine<RaftTypes> for ShardStateMachine {
     }
 }
 
-/// Writer of one snapshot from a captured state. A full disk or a failing journal (the files that hold the
-/// shard's events) is not fatal, because the log retains the entries that the snapshot would cover.
+/// Writes one snapshot of a captured state. If the disk is full, or the shard's event files (`journal`)
+/// cannot be synced, the snapshot is postponed. That is safe, because the log retains the entries that the
+/// snapshot would cover.
 pub struct ShardSnapshotBuilder {
     shard: ShardId,
     inbox: Arc<ShardInbox>,
@@ -260,8 +262,8 @@ struct SnapshotPostponed {
 
 impl ShardSnapshotBuilder {
     /// Builds a snapshot to replace `current`. If the write is postponed, returns `current` instead and
-    /// reports a snapshot size of zero, which lowers the actor's threshold for the next snapshot to the
-    /// minimum.
+    /// reports a snapshot size of zero. The actor waits longer after a larger snapshot, so zero makes it
+    /// request the next one as early as possible.
     async fn build_next(&self, state: StateSnapshot, current: SnapshotFile) -> Result<Snapshot, io::Error> {
         match self.write(state).await? {
             Ok(snapshot) => Ok(snapshot),
@@ -327,7 +329,8 @@ impl ShardSnapshotBuilder {
     }
 }
 
-/// Writes a snapshot, throttled unless a caller is waiting for it. Returns `None` if `shutdown` is cancelled.
+/// Writes a snapshot. The writes are throttled, unless another task has bypassed the throttle because it is
+/// waiting for the snapshot. Returns `None` if `shutdown` is cancelled.
 fn write_snapshot(
     snapshots: &SnapshotStore,
     shard: ShardId,

@@ -1,6 +1,4 @@
-//! Per-shard metrics, stored in atomics so that readers do not block the actor.
-//!
-//! A state machine version is a version of the state machine's logic.
+//! Per-shard metrics, stored in atomics so that readers do not block the actor that runs the shard.
 
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::time::Duration;
@@ -21,7 +19,7 @@ const BATCH_SIZE_SCALE: BucketLayout =
 /// Processing stage of a request on the shard's leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RequestStage {
-    /// From entering the inbox until the request is proposed, or decided without a proposal.
+    /// From entering the shard actor's inbox until the request is proposed, or answered without a proposal.
     Queue,
     /// From proposal until the actor receives the committed entry.
     Commit,
@@ -38,7 +36,7 @@ pub struct ShardStats {
     /// Time from receiving a request's headers until its command is submitted to the shard, for requests
     /// received by this node.
     pub gateway_us: Histogram,
-    /// Time in [`RequestStage::Queue`]. Requests admitted as a group are all recorded with the oldest one's time.
+    /// Time in [`RequestStage::Queue`]. Requests that are handled together all record the longest wait.
     pub queue_us: Histogram,
     /// Time in [`RequestStage::Commit`].
     pub commit_us: Histogram,
@@ -139,8 +137,8 @@ impl ShardStats {
         self.differing_replicas.store(u64::try_from(differing_count).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
-    /// Records the shard's active state machine version. The highest version is kept, because a replica that is
-    /// catching up passes through earlier versions.
+    /// Records the shard's active state machine version. The highest version is kept, because a replica that
+    /// is catching up passes through earlier versions.
     pub(crate) fn set_active_state_machine_version(&self, version: u16) {
         self.active_state_machine_version.fetch_max(version, Ordering::Relaxed);
     }
@@ -155,8 +153,8 @@ impl ShardStats {
         self.active_state_machine_version.load(Ordering::Relaxed).max(1)
     }
 
-    /// Returns the newest state machine version that all members supported when this node last tried to upgrade the
-    /// shard as leader, or 0 if it never did.
+    /// Returns the newest state machine version that all members supported at this node's last attempt, as
+    /// leader, to upgrade the shard. Returns 0 if it made no attempt.
     pub fn agreed_state_machine_version(&self) -> u16 {
         self.agreed_state_machine_version.load(Ordering::Relaxed)
     }
@@ -171,7 +169,7 @@ impl ShardStats {
         self.differing_replicas.load(Ordering::Relaxed)
     }
 
-    /// Returns the counts of payment conditions that need operator attention.
+    /// Returns how many payments need an operator's attention, by cause.
     pub fn alarms(&self) -> AlarmCounts {
         let [disputed, unsettled, compensating, capture_failed, refund_returned] =
             self.alarms.each_ref().map(|count| count.load(Ordering::Relaxed));
@@ -190,7 +188,7 @@ impl ShardStats {
         Duration::from_micros(self.min_wait_us.min(clock::boot_us()).unwrap_or(0))
     }
 
-    /// Returns the last measured spread of the nodes' wall clocks, or zero if this node is not the leader.
+    /// Returns the last measured difference between the nodes' wall clocks, or zero on a non-leader.
     pub fn clock_spread(&self) -> DurationMillis {
         DurationMillis(self.clock_spread_ms.load(Ordering::Relaxed))
     }
@@ -204,7 +202,7 @@ impl ShardStats {
         self.event_sequence.subscribe()
     }
 
-    /// Returns the number of admitted commands that are not proposed yet.
+    /// Returns the number of commands that the leader has accepted but not yet proposed.
     pub fn backlog(&self) -> u64 {
         self.backlog.load(Ordering::Relaxed)
     }

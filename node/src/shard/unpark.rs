@@ -1,5 +1,5 @@
-//! Retries the admission of parked requests (requests that wait for stock), in arrival order.
-//! [`super::admission`] explains claims and payment slots. A lane is one shard's share of a product's stock.
+//! Retries parked requests (requests that the shard's leader holds back until stock is free), in arrival
+//! order.
 
 use engine::{Availability, ProductId, Proposal, Refusal, Shard, StockClaim};
 
@@ -12,9 +12,10 @@ use super::parked::{ParkedQueue, ParkedRequests};
 use super::request::{LeaderReply, NotExecutedReason};
 
 enum UnparkDecision {
+    /// Queues the request for the next batch. The claim, if any, sets its units aside until it commits.
     Propose(Option<StockClaim>),
-    /// Ends the request without proposing it, and fences its idempotency key, so that delayed duplicates are
-    /// rejected.
+    /// Answers the request without proposing it. Delayed duplicates with the same idempotency key are
+    /// rejected from then on.
     Reply(LeaderReply),
 }
 
@@ -89,24 +90,27 @@ impl<R> LeaderState<R> {
             }
             Err(refusal) => LeaderReply::Refused(refusal),
         };
-        // A batch that was reported as lost may have committed this idempotency key after all. In that case
-        // propose the request, because applying it returns the stored response.
+        // An earlier copy of this request may have committed in a batch that was reported as lost. Its
+        // idempotency key is then stored. Propose the request in that case, because applying it returns the
+        // stored response.
         let is_stored =
             proposal.key_fingerprint.as_ref().is_some_and(|key| engine.lookup_idempotency_key(key).is_some());
         Some(if is_stored { UnparkDecision::Propose(None) } else { UnparkDecision::Reply(reply) })
     }
 
-    /// Returns whether the request has waited for half of the time between its arrival and its deadline,
-    /// which ends its wait for units from other lanes. A forwarded batch is answered as a whole, so a request
-    /// that waited until its deadline would make the rest of its batch time out too, even requests for other
-    /// products.
+    /// Returns whether the request has waited for half of the time between its arrival and its deadline. The
+    /// request then stops waiting for units from other lanes (other shards' shares of the product's stock).
+    ///
+    /// Other nodes forward requests in batches, and each batch is answered as a whole. A request that waited
+    /// until its deadline would make the rest of its batch time out too, even requests for other products.
     fn is_halfway_to_deadline(&self, reading: ClockReading, pending: &PendingProposal<R>) -> bool {
         let waited_ms = reading.boot_us.saturating_sub(pending.meta.arrived_at_us) / 1_000;
         self.now(reading).is_some_and(|now| waited_ms >= pending.proposal.not_after.since(now).0)
     }
 
-    /// Returns whether the memory and payment limits admit the request, and takes a payment slot if the
-    /// request needs it. A request skips these checks on arrival if its lane has too few units.
+    /// Returns whether the node's memory limit and the payment provider's rate limit admit the request. If
+    /// the request starts a payment, reserves provider capacity (a payment slot) for it. The checks run here
+    /// because a request skips them on arrival if its lane has too few units.
     fn try_admit_unparked(
         &self,
         engine: &Shard,
@@ -128,7 +132,8 @@ impl<R> LeaderState<R> {
         true
     }
 
-    /// Drops a request that is not queued or in flight, and tells its waiters why it was not executed.
+    /// Drops a request that is neither queued nor in flight. Tells each client that waits for it why it was
+    /// not executed.
     pub(super) fn reject(
         &mut self,
         ctx: &mut CoreContext<'_, R>,
@@ -142,8 +147,8 @@ impl<R> LeaderState<R> {
     }
 }
 
-/// Checks a parked request against the applied state. An edit of a hold is checked only for its stock,
-/// because it is parked only after it has passed the other checks once, and applying it repeats them.
+/// Checks a parked request against the shard's applied state. For an edit of a reservation, only the stock is
+/// checked. The edit passed its other checks before it was parked, and they run again when it is applied.
 fn check_parked_request(
     engine: &Shard,
     product: &ProductId,

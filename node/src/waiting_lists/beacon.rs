@@ -1,7 +1,5 @@
-//! The randomness beacon that decides draws (lotteries).
-//!
-//! A beacon is a public service, such as drand, that publishes a verifiable random signature in each of its
-//! numbered rounds. A chain is one beacon's sequence of rounds.
+//! Fetches and verifies the random signatures that decide lottery draws. They come from a beacon: a public
+//! service, such as drand, that publishes one verifiable signature in each numbered round.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,14 +12,15 @@ use tokio::time::timeout;
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A server that publishes a chain's signatures. It need not be trusted.
+/// A server that publishes a beacon's signatures. It need not be trusted, because the node verifies them.
 pub trait BeaconRelay: Send + Sync {
-    /// Returns the unverified signature of `round`. The error is for the log.
+    /// Returns the unverified signature of `round`, or an error message to log.
     fn fetch(&self, round: u64) -> BoxFuture<'_, Result<Signature, String>>;
 }
 
 #[derive(Clone)]
 pub struct Beacon {
+    /// The public key and the round schedule of the beacon.
     pub chain: BeaconChain,
     /// The relays to try, in order. If there are none, an operator must submit the signatures.
     pub relays: Vec<Arc<dyn BeaconRelay>>,
@@ -34,7 +33,7 @@ impl Default for Beacon {
     }
 }
 
-/// The results of this node's requests to relays.
+/// Counts this node's requests to relays by result.
 #[derive(Debug, Default)]
 pub struct BeaconFetchStats {
     pub verified: AtomicU64,

@@ -1,4 +1,5 @@
-//! Answers queries from a replica without a leadership check, so that waiting buyers cost the leader nothing.
+//! Answers queries from a replica without a leadership check, so that buyers who poll their place in a queue
+//! or waitlist put no load on the leader.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -15,16 +16,18 @@ use crate::failover::leadership;
 use crate::replica::Replica;
 use crate::shard::clock::ClockReading;
 
-/// Maximum local queries in a shard's inbox. This many delay a commit by about a millisecond. Further callers
-/// wait outside the inbox.
+/// Maximum number of local queries in a shard's inbox. Answering this many queries delays a commit by about a
+/// millisecond. Further callers wait outside the inbox.
 pub(crate) const QUEUED_QUERIES_MAX: usize = 1_024;
 /// A replica stops answering queries while more than this many committed log entries are not applied.
 const LAG_ENTRIES_MAX: u64 = 256;
-/// Interval between checks that the replica is current. A check takes several locks.
+/// How long the result of [`check_replica_current`] is reused. It is cached because the check takes several
+/// locks.
 const CHECK_INTERVAL_MS: u64 = 100;
 
 pub(crate) type QueryResult = Result<ShardResponse, Refusal>;
 
+/// One replica's limit on queued queries, and the cached result of [`check_replica_current`].
 pub(crate) struct LocalReads {
     queue_permits: Arc<Semaphore>,
     is_current: AtomicBool,
@@ -40,9 +43,9 @@ impl Default for LocalReads {
 }
 
 impl Node {
-    /// Answers `query` from the local replica, or from any replica if this node does not serve the shard. The
-    /// answer may lack the latest writes. Returns `None` if the replica may be far behind, because it is out
-    /// of contact with a leader or still catching up.
+    /// Answers `query` from the local replica, or from another node if this node has no voting replica of the
+    /// shard. The answer may lack the latest writes. Returns `None` if the replica may be far behind, because
+    /// it is out of contact with a leader or still catching up.
     pub async fn local_query(&self, shard: ShardId, query: Query) -> Option<Result<ShardResponse, Refusal>> {
         if !self.serves_shard(shard) {
             return Box::pin(self.remote_cache.shard(shard)?.queries.query(query)).await;
@@ -69,7 +72,7 @@ pub(crate) async fn run_queries<T: Send + 'static>(
     read.await
 }
 
-/// Answers `query`. Returns `None` if it needs a state machine version (rules) that is not active yet.
+/// Answers `query`. Returns `None` if the query needs a state machine version that is not active yet.
 pub(crate) fn answer_query(engine: &Shard, query: &Query) -> Option<QueryResult> {
     (query.required_state_machine_version() <= engine.state_machine_version()).then(|| engine.query(query))
 }

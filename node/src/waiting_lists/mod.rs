@@ -1,14 +1,14 @@
-//! Fair access decides which buyers get scarce units, through queues (waiting rooms), waitlists and draws
-//! (lotteries). This module has the parts that the engine cannot do, because they need randomness, the
-//! network or another thread.
+//! Queues (waiting rooms), waitlists and lottery draws decide which buyers get scarce units. This module does
+//! the work that the deterministic state machine cannot do, because it needs randomness, the network or
+//! another thread.
 //!
-//! - `task_channel`: the tasks that a leader's inventory actor publishes.
-//! - `task_runner`: performs the tasks, which are shuffles and the steps of draws.
-//! - `beacon`: fetches and verifies the randomness of a draw.
-//! - `proof`: converts a draw's state to its commitment, ranking and proof.
-//! - `proof_cache`: builds or fetches the proofs that clients download.
-//! - `local_reads`: answers the polls of waiting buyers from a replica.
-//! - `views`: the state of all queues, draws and waitlists, for metrics and statistics.
+//! - `task_channel` publishes the pending queue shuffles and draw steps of a shard that this node leads.
+//! - `task_runner` performs those shuffles and steps.
+//! - `beacon` fetches and verifies the public random value that decides a draw.
+//! - `proof` hashes and ranks a draw's entries, and builds the proof that lets anyone verify the result.
+//! - `proof_cache` builds or fetches the proofs that clients download.
+//! - `local_reads` answers the polls of waiting buyers from a replica.
+//! - `views` collects the state of all queues, draws and waitlists for metrics and statistics.
 
 mod beacon;
 pub(crate) mod local_reads;

@@ -1,12 +1,11 @@
-//! Converts the state of a draw (lottery) to the types of the `draw` crate. The commitment is a hash of the
-//! draw's entries and stock, and the proof is the public document with which anyone can repeat the draw.
+//! Converts a shard's state of a lottery draw to the types of the `draw` crate.
 //!
 //! The running time of each function grows with the number of entries, so it must run on a blocking thread.
 
 use draw::{Entry, Manifest, Proof, Signature};
 use engine::waiting_lists::{DrawContents, DrawEntry, DrawPhase};
 
-/// Returns the terms of a draw that has closed.
+/// Returns the public terms of a draw that no longer accepts entries.
 pub fn draw_manifest(contents: &DrawContents) -> Manifest {
     let settings = &contents.view.settings;
     Manifest {
@@ -18,11 +17,12 @@ pub fn draw_manifest(contents: &DrawContents) -> Manifest {
     }
 }
 
-/// Returns the proof of a committed draw, with the signature and the winners if the draw is done. Returns
-/// `None` before the commitment is recorded, and after the entries are purged.
+/// Returns the proof: the public document with which anyone can repeat the draw. Once the draw is done, the
+/// proof includes the winners and the randomness beacon's signature that decided them. Returns `None` before
+/// the commitment (a hash of the entries and terms) is recorded, and after the entries are purged.
 ///
 /// The commitment and the winners come from the shard's state. Recomputing them would hide any difference
-/// between the actual allocation and the published algorithm.
+/// between the actual winners and those that the published algorithm selects.
 pub fn build_proof(contents: DrawContents) -> Option<Proof> {
     let progress = contents.view.progress;
     let commitment = progress.commitment.filter(|_| progress.phase != DrawPhase::Purged)?;
@@ -48,7 +48,7 @@ pub(super) fn compute_commitment(contents: DrawContents) -> [u8; 32] {
     draw::compute_commitment(&draw_manifest(&contents).to_json(), &public_entries(contents.entries))
 }
 
-/// Returns the numbers of `entries` in ranking order.
+/// Returns the `number` of each entry, in ranking order.
 pub(super) fn rank_entries(entries: &[DrawEntry], commitment: &[u8; 32], signature: &Signature) -> Vec<u32> {
     let ranking = draw::rank_tickets(
         &draw::compute_seed(commitment, signature),

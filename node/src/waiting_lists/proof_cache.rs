@@ -1,5 +1,5 @@
-//! Caches the proofs of draws (lotteries): the JSON documents with which anyone can verify a result. A node
-//! builds a proof from its replica, or fetches it from another node.
+//! Caches the proofs of lottery draws. A proof is a JSON document with which anyone can verify the result. A
+//! node builds a proof from its replica, or fetches it from another node.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -17,7 +17,7 @@ use crate::remote_cache::RemoteShardCache;
 use crate::replica::Replica;
 use crate::{Node, call};
 
-/// Maximum wait for the local replica to reach the state of a draw that the leader reported.
+/// Maximum wait for the local replica to catch up with the draw phase that the shard's leader reported.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 const CATCH_UP_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Limits of the proof cache. A proof takes about 120 bytes per draw entry. The newest proof is kept whatever
@@ -31,10 +31,11 @@ const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Default)]
 pub(crate) struct ProofCache {
     documents: Mutex<ProofDocuments>,
-    /// Held while a proof is built, which limits public requests to one thread and one copy of the entries.
+    /// Held while a proof is built, so that public requests for proofs use at most one thread and one copy of
+    /// a draw's entries.
     build_lock: Arc<tokio::sync::Mutex<()>>,
-    /// Held while a proof is fetched. If this were the same lock as `building`, two nodes that fetch from
-    /// each other could deadlock.
+    /// Held while a proof is fetched. It is separate from `build_lock`, because with a single lock two nodes
+    /// that fetch from each other could deadlock.
     fetch_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -45,8 +46,8 @@ pub(crate) struct ProofChunkRequest {
 }
 
 impl Node {
-    /// Returns the proof of a committed draw in the phase that `draw` has, or `None` if it is not available
-    /// yet.
+    /// Returns the proof of `draw` as of its current phase, or `None` if the proof is not available yet. The
+    /// draw must have reached [`DrawPhase::Committed`].
     pub async fn draw_proof(&self, shard: ShardId, draw: DrawView) -> Option<Bytes> {
         match self.replicas.get_serving(shard) {
             Some(replica) => self.remote_cache.proofs().get_or_build(&replica, draw).await,
@@ -98,7 +99,7 @@ impl ProofCache {
     }
 }
 
-/// Waits until the replica has the phase of `draw`, or a later state.
+/// Waits until the replica has reached the phase of `draw`, a later phase, or a later draw.
 async fn wait_for_draw_phase(replica: &Replica, draw: &DrawView) {
     let target_phase = Some((draw.id, draw.progress.phase));
     loop {
@@ -158,8 +159,8 @@ impl ProofKey {
 struct ProofDocuments {
     /// The documents that the cache keeps in memory, oldest first.
     retained: VecDeque<(ProofKey, Arc<Bytes>)>,
-    /// All documents in memory: those in `retained`, and evicted documents that a download still holds. Reusing
-    /// an evicted document avoids a second copy in memory.
+    /// All documents in memory: those in `retained`, and evicted documents that a download still holds.
+    /// Reusing an evicted document avoids a second copy in memory.
     in_memory: Vec<(ProofKey, Weak<Bytes>)>,
 }
 
@@ -179,7 +180,8 @@ impl ProofCache {
         Some(Bytes::from_owner(DocumentRef(document.upgrade()?)))
     }
 
-    /// Adds a document and returns it for a download. It replaces any proof from before the draw was done.
+    /// Adds a document and returns a reference to it. Evicts any proof of the same draw that was built before
+    /// the draw was done.
     fn insert(&self, key: ProofKey, document: Bytes) -> Bytes {
         let document = Arc::new(document);
         let mut proofs = self.documents.lock().unwrap_or_else(PoisonError::into_inner);

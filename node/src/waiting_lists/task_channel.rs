@@ -1,21 +1,21 @@
-//! A shard's access tasks: the pending queue shuffles and steps of draws (lotteries). The shard's inventory
-//! actor publishes them while this node leads.
+//! A channel that passes a shard's pending waiting-list tasks from the shard's actor to the task runner. A
+//! task shuffles a queue of buyers or performs one step of a lottery draw.
 
 use engine::Shard;
 use engine::waiting_lists::WaitingListTask;
 use raft::types::LogId;
 use tokio::sync::watch;
 
-/// The receiving end of a shard's access tasks. The list is empty unless this node leads the shard.
+/// The receiving end of the channel. The task list is empty unless this node leads the shard.
 pub(crate) struct WaitingListTaskReceiver {
     pub(super) tasks: watch::Receiver<Vec<WaitingListTask>>,
 }
 
-/// The inventory actor's end of [`WaitingListTaskReceiver`].
+/// The sending end of the channel. The shard's actor owns it.
 #[derive(Default)]
 pub(crate) struct WaitingListTaskPublisher {
     tasks: watch::Sender<Vec<WaitingListTask>>,
-    /// The last applied entry when the tasks were published.
+    /// The `applied` argument of the latest call to `publish`.
     published_log_id: Option<LogId>,
 }
 
@@ -24,8 +24,8 @@ impl WaitingListTaskPublisher {
         WaitingListTaskReceiver { tasks: self.tasks.subscribe() }
     }
 
-    /// Publishes the tasks of `engine`. `applied` is its last applied log entry, or `None` if this node does
-    /// not lead. Wakes the driver only if the tasks changed.
+    /// Publishes the pending tasks of `engine`, and wakes the receivers only if the tasks changed. `applied`
+    /// is the shard's last applied log entry, or `None` if this node does not lead the shard.
     pub(crate) fn publish(&mut self, engine: &Shard, applied: Option<LogId>) {
         if self.published_log_id != applied {
             self.published_log_id = applied;

@@ -1,9 +1,9 @@
-//! Performs the access tasks of the shards that this node leads: shuffling a queue (waiting room) when it
-//! opens, and advancing a draw (lottery).
+//! Performs two kinds of background task for the shards that this node leads: shuffling a queue (waiting
+//! room) when it opens, and advancing a draw (lottery).
 //!
-//! A closed draw takes three steps. `commit_draw` records a hash of its entries and stock, the commitment.
-//! `reveal_draw` records the signature that a public randomness beacon publishes in an agreed round. `allocate_draw`
-//! ranks the entries by that randomness and assigns the units.
+//! After a draw closes, three steps decide it. `commit_draw` records the commitment, which is a hash of the
+//! draw's entries and stock. `reveal_draw` records the signature that a public randomness beacon publishes in
+//! a round chosen in advance. `allocate_draw` ranks the entries by that randomness and assigns the units.
 //!
 //! Each shuffle, and each phase of a draw, is a job that runs concurrently with the others. A job starts from
 //! the replicated state and keeps no progress of its own, so a new leader can resume it. The engine refuses a
@@ -44,8 +44,8 @@ const SLEEP_MAX: Duration = Duration::from_secs(60);
 const OVERDUE_WARN_AFTER_MS: u64 = 10_000;
 /// Interval between later warnings about the same overdue round.
 const WARN_INTERVAL_MS: u64 = 300_000;
-/// Maximum threads that compute commitments. Rankings have a separate limit of the same size. Each thread
-/// holds a copy of a draw's entries.
+/// Maximum number of threads that compute commitments, and separately of threads that rank entries. The limit
+/// bounds memory, because each thread holds a copy of a draw's entries.
 const COMPUTE_THREADS_MAX: usize = 2;
 
 pub(crate) struct WaitingListTaskRunner {
@@ -53,9 +53,10 @@ pub(crate) struct WaitingListTaskRunner {
     router: Router,
     beacon: Beacon,
     fetch_stats: Arc<BeaconFetchStats>,
-    /// Number of draw entries whose result one Raft command records.
+    /// Maximum number of draw entries whose results are recorded in one Raft command.
     draw_entries_per_command: usize,
-    /// Separate from `ranking_threads`, because a commitment has a deadline and must not wait for rankings.
+    /// Separate from `ranking_threads`, so that a commitment never waits for a ranking. A commitment must be
+    /// recorded before its beacon round is due.
     commitment_threads: Semaphore,
     ranking_threads: Semaphore,
 }
@@ -88,7 +89,7 @@ impl WaitingListTaskRunner {
         stop.run_until_cancelled(self.replicas.run_for_each(|replica| self.run_replica_jobs(replica))).await;
     }
 
-    /// Keeps one job running for each published task of `replica`.
+    /// Keeps one job running for each task that `replica` currently lists as pending.
     async fn run_replica_jobs(&self, replica: Arc<Replica>) {
         let replica = &*replica;
         let (mut published_tasks, allocation_lock) =
@@ -133,12 +134,13 @@ fn job_key(task: &WaitingListTask) -> JobKey {
     }
 }
 
-/// One attempt at a task. Its steps return `None` to end the attempt.
+/// One run of a task. A method that returns `None` ends the run, and a task that is still pending gets a new
+/// job.
 struct WaitingListJob<'a> {
     runner: &'a WaitingListTaskRunner,
     replica: &'a Replica,
-    /// Held during each allocation command, so that a batch of the shard's commands contains at most one
-    /// allocation, even if many draws end together.
+    /// Held while an `AllocateDraw` command is in flight. Each of the shard's log entries then contains at
+    /// most one such command, even if many draws end together.
     allocation_lock: &'a Mutex<()>,
     /// Cancelled once the task is gone or this node no longer leads. Cancellation does not interrupt a
     /// command in flight: a successful command removes the task before its reply arrives, and the job must
@@ -248,7 +250,8 @@ impl WaitingListJob<'_> {
         Some(())
     }
 
-    /// Runs `work` on one of `threads` with the draw's contents, if the draw is still in the same phase.
+    /// Runs `work` on the draw's contents, on a blocking thread limited by `threads`. Returns `None` if the
+    /// draw has left its phase.
     async fn compute_on_draw_contents<T: Send + 'static>(
         &self,
         draw: &DrawView,
@@ -266,7 +269,7 @@ impl WaitingListJob<'_> {
         result.ok()
     }
 
-    /// Sends `command` until it is applied or refused, or the job is obsolete.
+    /// Sends `command` until it is applied or refused, or the job is cancelled.
     async fn submit(&self, command: WaitingListCommand) -> Option<ShardResponse> {
         let (shard, op) =
             (self.replica.shard, ShardOp::Command(Command::WaitingList(Box::new(command)), None));

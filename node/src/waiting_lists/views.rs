@@ -22,18 +22,19 @@ use crate::replica::Replica;
 use crate::replicas::Replicas;
 use crate::{Node, call};
 
-/// Maximum groups that the inventory actor reads in one step. This many take under a millisecond.
+/// Maximum product groups read in one step. A full step blocks the shard for under a millisecond.
 const GROUPS_PER_STEP: usize = 1_024;
-/// Bounds on the interval between updates. Each group that an update reads lengthens the interval by a
-/// millisecond.
+/// Bounds on the interval between updates of the views. The interval is the minimum plus one millisecond for
+/// each product group that the last update read.
 const UPDATE_INTERVAL_MIN: Duration = Duration::from_millis(500);
 const UPDATE_INTERVAL_MAX: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Maximum groups in one response to another node. This many take about a megabyte.
+/// Maximum number of views in one response to another node. Such a response is about a megabyte.
 const GROUPS_PER_PAGE: usize = 4_096;
 const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A replica's groups that have a queue, a draw or a waitlist, in group order.
+/// The views of a local replica, sorted by group id. Only product groups that have a queue, a draw or a
+/// waitlist are included.
 #[derive(Default)]
 pub(crate) struct WaitingListsViews {
     views: watch::Sender<Arc<[WaitingListsView]>>,
@@ -47,7 +48,7 @@ struct LastUpdate {
     fresh_until: Instant,
 }
 
-/// A copy of the views of a shard that this node does not serve.
+/// This node's copy of the views of a shard for which it has no voting replica.
 #[derive(Default)]
 pub(crate) struct RemoteWaitingListsViews {
     views: watch::Sender<Arc<[WaitingListsView]>>,
@@ -57,7 +58,7 @@ pub(crate) struct RemoteWaitingListsViews {
 
 #[derive(Encode, Decode)]
 pub(crate) struct WaitingListsViewsRequest {
-    /// The log index of the caller's copy.
+    /// The log index at which the caller's copy of the views was read.
     since_index: u64,
     after_group: Option<GroupId>,
 }
@@ -65,13 +66,13 @@ pub(crate) struct WaitingListsViewsRequest {
 #[derive(Encode, Decode)]
 pub(crate) struct WaitingListsViewsPage {
     read_at_index: u64,
-    /// In group order. Empty unless `read_at_index` is later than the caller's copy.
+    /// Sorted by group id. Empty unless `read_at_index` is greater than the request's `since_index`.
     views: Vec<WaitingListsView>,
 }
 
 impl Node {
-    /// Returns the shard's groups that have a queue, a draw or a waitlist. The views can be seconds out of
-    /// date, and much older for a shard that this node does not lead.
+    /// Returns a view of each of the shard's product groups that has a queue, a draw or a waitlist. The views
+    /// can be seconds out of date, and much older for a shard that this node does not lead.
     pub fn waiting_lists_views(&self, shard: ShardId) -> Arc<[WaitingListsView]> {
         let views = match self.replicas.get_serving(shard) {
             Some(replica) => Some(Arc::clone(&replica.waiting_list_views.views.borrow())),
@@ -83,8 +84,8 @@ impl Node {
         views.unwrap_or_default()
     }
 
-    /// Brings [`Node::waiting_list_views`] up to date for all shards. A shard without a reachable replica keeps its
-    /// previous views.
+    /// Brings [`Node::waiting_lists_views`] up to date for all shards. A shard without a reachable replica
+    /// keeps its previous views.
     pub async fn update_waiting_lists_views(&self) {
         let shard_count = self.config.shard_count;
         let updates = (0..shard_count).map(ShardId).map(|shard| async move {
@@ -143,7 +144,7 @@ async fn fetch_remote_views(remote_cache: &RemoteShardCache, shard: ShardId) -> 
     }
 }
 
-/// Handles [`call::WAITING_LIST_VIEWS`].
+/// Answers another node's request for one page of views ([`call::WAITING_LIST_VIEWS`]).
 pub(crate) async fn handle_views_request(
     replica: &Replica,
     cache: &ProductCache,
@@ -170,8 +171,9 @@ async fn refresh_views(replica: &Replica, cache: &ProductCache, shard_count: u16
     if last_update.is_some_and(|last| last.applied == applied || Instant::now() < last.fresh_until) {
         return Some(());
     }
-    // The engine can list the groups in use without visiting the other groups, but only in a single step. So
-    // that shortcut is taken only if the previous update found few groups in use.
+    // The engine can list just the groups that have a queue, a draw or a waitlist, but it blocks the shard
+    // until the list is complete. So this shortcut is taken only if the previous update found few such
+    // groups.
     let (views, groups_read) = if last_update.is_some() && published.borrow().len() <= GROUPS_PER_STEP {
         let mut views = replica.inbox.inspect(|core| core.engine().waiting_lists_views()).await?;
         views.sort_unstable_by(|one, other| one.group.cmp(&other.group));

@@ -12,7 +12,7 @@ use crate::delivery::DeliveryError;
 
 #[derive(Clone, Debug)]
 pub struct WebhookEndpoint {
-    /// Name in the configuration.
+    /// The webhook's name in the node's configuration.
     pub name: String,
     pub url: Uri,
     /// Signing keys. Each delivery is signed with all of them, which allows key rotation.
@@ -20,12 +20,12 @@ pub struct WebhookEndpoint {
 }
 
 impl WebhookEndpoint {
-    /// Returns the host and port for logging. The URL's path may be secret.
+    /// Returns the host and port for logging. Omits the URL's path, which may be secret.
     pub fn address(&self) -> &str {
         self.url.authority().map_or("unknown", |authority| authority.as_str())
     }
 
-    /// Posts `body` with the delivery id `delivery_id`. The response body is ignored.
+    /// Signs and posts `body`. The response body is ignored.
     ///
     /// # Errors
     /// Fails unless the endpoint returns a 2xx status within `timeout`, even if it processed the request.

@@ -1,5 +1,5 @@
-//! Webhook requests, signed as Standard Webhooks specifies. [`crate::delivery`] decides what to send and
-//! when.
+//! Builds outgoing webhook requests and signs them according to the Standard Webhooks specification.
+//! [`crate::delivery`] decides what to send and when.
 
 mod endpoint;
 mod signing_key;

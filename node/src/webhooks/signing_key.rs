@@ -11,7 +11,7 @@ use sha2::Sha256;
 const KEY_PREFIX: &str = "whsec_";
 const KEY_BYTES: std::ops::RangeInclusive<usize> = 24..=64;
 
-/// A secret shared with the endpoint. `Debug` redacts it.
+/// A secret shared with the receiver of a webhook. The `Debug` output hides it.
 #[derive(Clone)]
 pub struct SigningKey(Hmac<Sha256>);
 

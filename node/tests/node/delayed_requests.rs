@@ -1,4 +1,4 @@
-//! Requests that are sent some time after they arrived.
+//! Tests requests that a node passes to the shard's leader only some time after it received them.
 
 use engine::command::AdjustStock;
 use engine::{AdjustmentId, Command, CommandResult, IdempotencyScope, Refusal, SubmitError};
@@ -26,10 +26,11 @@ async fn delayed_request_is_fenced_by_a_refusal_after_its_arrival() {
         matches!(result, Ok(CommandResult::Refused(Refusal::StockCommitted { .. })))
     })
     .await;
-    // Advance the shard's clock past the refusal, so that a request that arrived now would be accepted.
+    // Advance the shard's clock past the time of the refusal. The leader would now accept a new request with
+    // the same idempotency key.
     put_products(&cluster.leader, 1..500).await;
-    // The leader fences (rejects) every request with this idempotency key that arrived before the refusal,
-    // even if its command differs.
+    // The leader rejects every request with this idempotency key that reached a node before the refusal. It
+    // does so even if the request's command differs, as it does here.
     let result = router.request_delayed(SHARD, adjust_stock_op(-1), arrived_at.elapsed(), deadline).await;
     assert!(matches!(result, Err(SubmitError::Unavailable)), "{result:?}");
     cluster.stop().await;

@@ -1,4 +1,4 @@
-//! Tests that fast failover replaces a dead leader but never a live leader.
+//! Tests that a dead leader is replaced before the election timeout, and that a live leader never is.
 
 use std::future::pending;
 use std::io;
@@ -25,8 +25,8 @@ async fn departing_follower_lets_the_other_replace_dead_leader() {
     let timing = RaftTiming { election_min: 10 * TEST_TIMEOUT, election_max: 20 * TEST_TIMEOUT, ..TIMING };
     for departing_index in [0, 1] {
         let cluster = Cluster::start_with_env(timing, |_, _| Env::real()).await;
-        // A follower with a longer log would deny its vote, so wait for the last entry that a new cluster
-        // writes.
+        // A follower denies its vote if its log is longer than the candidate's. Wait until all logs are
+        // equal. The last entry that a new cluster writes activates the newest state machine version.
         wait_until("the newest rules version is active on all nodes", async || {
             cluster.nodes().all(|node| {
                 shard_stats(node).active_state_machine_version() == engine::MAX_STATE_MACHINE_VERSION
@@ -116,7 +116,8 @@ async fn live_leader_survives_refused_connections_and_partition() {
     })
     .await;
     partition_trigger.cancel();
-    // Node 3 requests a pre-vote from node 2. A second request shows that the first was denied.
+    // Node 3 is now cut off from the leader, so it requests a pre-vote from node 2. A second request shows
+    // that node 2 denied the first.
     let pre_votes = || partitioned_follower.peers().counters().frames(Direction::Out, FrameKind::PreVote);
     let pre_votes_before = pre_votes();
     wait_until("the leader changes or the pre-vote is denied", async || {

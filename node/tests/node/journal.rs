@@ -1,5 +1,5 @@
-//! The journal (the files that hold a shard's events) in clusters whose nodes restart, fall behind, lose
-//! files and are replaced.
+//! Tests the journal (the files that hold a shard's events) in clusters whose nodes restart, fall behind,
+//! lose files and are replaced.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -23,10 +23,11 @@ use crate::cluster::{
 };
 
 const SINK_CONSUMER: &str = "sink-test";
-/// A limit on the journal's size that results in the smallest segment size, 64 KiB.
+/// A journal size limit that is low enough for the journal to use its smallest segment files, of 64 KiB.
 const SMALL_JOURNAL_BYTES: u64 = 512 << 10;
 
-/// Nodes that purge their whole log at each snapshot, so that only the journal has the earlier events.
+/// A cluster whose nodes purge their whole Raft log at each snapshot, so that only the journal has the
+/// earlier events.
 struct JournalCluster {
     addresses: BTreeMap<u64, String>,
     data_dir: TempDir,
@@ -121,7 +122,7 @@ impl JournalCluster {
         self.data_dir.path().join(format!("{id}/journal/0"))
     }
 
-    /// Returns the node's sealed segments, oldest first.
+    /// Returns the paths of the node's finished journal segment files, oldest first.
     fn segments(&self, id: u64) -> Vec<PathBuf> {
         let paths = std::fs::read_dir(self.journal_dir(id)).unwrap().map(|entry| entry.unwrap().path());
         let mut segments: Vec<_> = paths.filter(|path| path.extension().unwrap() == "events").collect();
@@ -150,8 +151,8 @@ async fn follower_fetches_events_after_snapshot_install_and_damage() {
     let mut cluster = JournalCluster::start(3, |_| {}).await;
     put_products(&cluster.nodes[&1], 0..100).await;
     cluster.wait_for_events(3, &cluster.events().await).await;
-    // openraft postpones a purge while it is sending those entries, so the follower may catch up from the log
-    // instead of a snapshot. Repeat until it installs a snapshot.
+    // openraft postpones purging log entries that it is still sending, so the follower may catch up from the
+    // log instead of a snapshot. Repeat until the follower installs a snapshot.
     let mut batches = (0..5).map(|round| 100 + round * 2_400..2_500 + round * 2_400);
     let events = loop {
         cluster.stop_node(3).await;
@@ -227,7 +228,7 @@ async fn age_limit_waits_for_acknowledgement() {
     let resume_after = node.oldest_event_cursor(SHARD).await.unwrap();
     assert!((1..=sequence).contains(&resume_after), "{resume_after}");
 
-    // Replaying the log does not bring the dropped events back.
+    // Replaying the Raft log after a restart must not bring the dropped events back.
     cluster.stop_node(1).await;
     cluster.start_node(1).await;
     let node = &cluster.nodes[&1];
@@ -282,8 +283,8 @@ async fn new_node_votes_only_once_it_has_every_event() {
     cluster.stop().await;
 }
 
-/// Under state machine version 1 (the first version of the state machine), a snapshot holds the events in an outbox.
-/// After an upgrade, they must move to the journal.
+/// Under state machine version 1, a snapshot holds the events in an outbox. After an upgrade, the events must
+/// move to the journal.
 #[tokio::test(flavor = "local")]
 async fn snapshot_of_state_machine_v1_imports_its_outbox() {
     let mut cluster = JournalCluster::start(1, |cluster| cluster.max_state_machine_version = 1).await;

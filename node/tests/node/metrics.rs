@@ -1,4 +1,4 @@
-//! A node's metrics and replica reports reflect its activity.
+//! Tests that a node's metrics, and its status and audit reports on replicas, reflect its activity.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ async fn stages_are_timed_on_the_node_that_runs_them() {
     let (leader, follower) = (&cluster.leader, &cluster.followers[0]);
     let queued_count = || shard_stats(leader).queue_us.count();
     let committed_count = || shard_stats(leader).commit_us.count();
-    // Both counts also include the commands that initialize the shard.
+    // Both counts also include the commands that initialize the shard, so the test checks lower bounds.
     put_products(leader, 0..10).await;
     let before = (queued_count(), committed_count());
     assert!(before.0 >= 10 && before.1 >= 10, "{before:?}");

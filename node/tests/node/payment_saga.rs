@@ -1,5 +1,5 @@
-//! Tests of the payment saga actor against a mock HTTP provider: executing tasks and reporting their results,
-//! leader changes and shutdown.
+//! Tests of the payment saga actor against a mock payment provider. They cover running tasks, reporting their
+//! results, leader changes and shutdown.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,7 +16,7 @@ use tokio::sync::mpsc;
 use crate::fixtures::{self, SHARD};
 use crate::server::{MockResponse, MockServer};
 
-/// Journal that forwards every report to the test, which acts as the state machine.
+/// Sends each task's report to the test instead of the Raft log. The test acts as the shard's state machine.
 struct ChannelReportWriter(mpsc::Sender<PaymentTaskReport>);
 
 impl ReportWriter for ChannelReportWriter {

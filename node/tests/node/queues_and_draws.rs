@@ -1,7 +1,7 @@
-//! Waiting queues and draws (lotteries) on a cluster: shuffling a queue, deciding a draw, and polling a local
-//! replica.
+//! Tests waiting queues and lottery draws on a cluster: shuffling a queue, deciding a draw, and polling a
+//! local replica.
 //!
-//! A draw is decided by a signature from a randomness beacon, which the leader fetches from a relay.
+//! A signature from a randomness beacon decides each draw. The leader fetches it from a relay server.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
@@ -46,8 +46,8 @@ impl BeaconRelay for TestRelay {
     }
 }
 
-/// Starts a cluster with three products. Node 1 records the result of only one draw entry per Raft command,
-/// so that a test can interrupt its draw.
+/// Starts a cluster with three products. Node 1 decides only one buyer's draw entry per Raft command, which
+/// makes its draws slow enough for a test to interrupt.
 async fn start_cluster(relays: Vec<Arc<dyn BeaconRelay>>) -> Cluster {
     let cluster = Cluster::start_with_env(TIMING, |node, _| Env {
         beacon: Beacon { chain: test_beacon().chain(), relays: relays.clone() },
@@ -93,7 +93,7 @@ async fn draw_progress(node: &Node, group_number: usize) -> DrawProgress {
         .progress
 }
 
-/// Opens a paused queue for the group `number`.
+/// Opens a paused queue for a product group.
 async fn open_queue(node: &Node, group_number: usize, opens_at: Option<UnixMillis>) {
     let mode = SaleMode::Queue(QueueSettings {
         max_active: 1,
@@ -114,7 +114,7 @@ async fn join_queue(node: &Node, group_number: usize, buyer_count: u16) -> Vec<S
     join_all((0..buyer_count).map(join)).await
 }
 
-/// Opens a draw for the group `number` that closes soon, and enters `buyer_count` with one or two units each.
+/// Opens a draw that closes soon, and enters `buyer_count` buyers, who ask for one or two units each.
 async fn open_and_enter_draw(node: &Node, group_number: usize, buyer_count: u16) {
     let (chain, closes_at) = (test_beacon().chain(), node.log_time(SHARD).after(JOIN_PERIOD));
     let round = chain.round_at_or_after(closes_at.0 + 1_000);
@@ -128,7 +128,8 @@ async fn open_and_enter_draw(node: &Node, group_number: usize, buyer_count: u16)
     });
     submit(node, WaitingListCommand::SetMode { group: group_id(group_number), mode, force: false }).await;
     let enter = |index: u16| {
-        // Little-endian, so that the order of tickets differs from the order of entry.
+        // A ticket is an entry's public id. Little-endian makes the tickets sort differently from the order
+        // in which the buyers enter.
         let mut ticket = [0; 32];
         ticket[..2].copy_from_slice(&index.to_le_bytes());
         let (product, quantity) = (put_product_command(group_number).product, u32::from(1 + index % 2));
@@ -140,14 +141,14 @@ async fn open_and_enter_draw(node: &Node, group_number: usize, buyer_count: u16)
     join_all((0..buyer_count).map(enter)).await;
 }
 
-/// Waits until the draw of the group `number` is done, and verifies its proof.
+/// Waits until the product group's draw is done, and verifies the public proof of its result.
 async fn wait_and_verify_draw(node: &Node, group_number: usize) {
     wait_until("the draw is done", async || draw_progress(node, group_number).await.phase == DrawPhase::Done)
         .await;
     let snapshot = node.inspect(SHARD, move |engine| engine.draw_snapshot(&group_id(group_number))).await;
     let proof = node::waiting_lists::build_proof(snapshot.flatten().unwrap().into_contents()).unwrap();
-    // These draws allow one second to publish the commitment (the hash of the entries). A busy machine can
-    // take longer, so ignore whether the commitment was late.
+    // A draw must publish the hash of its entries before the beacon's signature is due. These tests allow one
+    // second for that, and a busy machine can take longer, so ignore whether the hash was late.
     let proof = draw::Proof { committed_late: false, ..proof };
     proof.verify(&test_beacon().chain(), &VerifyOptions { ticket: None, commitment: None }).unwrap();
     assert_eq!(proof.winners.unwrap().len(), draw_progress(node, group_number).await.winner_count as usize);

@@ -1,5 +1,5 @@
-//! Rolling upgrade from state machine version 1 to 2, simulated by configuring each node's supported version. A rules
-//! version is a version of the state machine's logic.
+//! Tests a rolling upgrade from state machine version 1 to 2. Old and new builds are simulated by configuring
+//! the highest version that each node supports. Error messages call this the "rules version".
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -44,7 +44,7 @@ async fn start_node(
 }
 
 impl UpgradeCluster {
-    /// Starts three nodes that support version 1, and puts a product with ample stock.
+    /// Starts three nodes that support version 1, and creates a product with ample stock.
     async fn start() -> UpgradeCluster {
         let mut listeners = Vec::new();
         for _ in 0..3 {
@@ -65,7 +65,7 @@ impl UpgradeCluster {
         UpgradeCluster { addresses, data_dir, nodes, reservation_count: Cell::new(0) }
     }
 
-    /// Restarts `node` with support up to version `max_state_machine_version`, while selling through another node.
+    /// Restarts `node` with a new `max_state_machine_version`, while reserving units through another node.
     async fn upgrade_node(&mut self, node: u64, max_state_machine_version: u16) {
         let old_node = self.nodes.remove(&node).unwrap();
         let restarted = async {
@@ -101,7 +101,7 @@ impl UpgradeCluster {
         let scope = IdempotencyScope { principal: buyer, route: "POST".into(), key: "1".into() };
         let op = ShardOp::Command(Command::Reserve(reserve), Some(scope));
         let receiving_node = self.nodes.values().next_back().unwrap();
-        // Retry with the same key after an error that leaves the outcome open, as clients do.
+        // An error leaves the outcome unknown, so retry with the same idempotency key, as clients do.
         wait_until("a unit is reserved", async || {
             match receiving_node.request(SHARD, op.clone(), Instant::now() + TEST_TIMEOUT).await {
                 Ok(CommandResult::Done { .. }) => true,
@@ -117,7 +117,7 @@ impl UpgradeCluster {
         self.nodes.values().map(|node| shard_stats(node).active_state_machine_version()).collect()
     }
 
-    /// Waits until every node has applied all sales, and asserts that their state hashes match.
+    /// Waits until every node has applied all reservations, and asserts that their state hashes match.
     async fn assert_consistent(&self) {
         let last_index = self.nodes.values().map(|node| shard_stats(node).applied_index()).max().unwrap();
         wait_until("all nodes have applied the last entry", async || {
@@ -143,7 +143,8 @@ async fn state_machine_upgrades_after_last_node_and_blocks_downgrade() {
     let mut cluster = UpgradeCluster::start().await;
     cluster.upgrade_node(2, 2).await;
     cluster.upgrade_node(1, 2).await;
-    // If version 2 were already active, node 3 would have exited this process.
+    // A node exits the process on a version that it does not support. Node 3 still runs in this process, so
+    // version 2 cannot be active yet.
     wait_until("node 1 leads again and has polled both peers", async || {
         cluster.reserve_unit().await;
         shard_stats(&cluster.nodes[&1]).agreed_state_machine_version() == 1

@@ -1,4 +1,4 @@
-//! Tests signed requests to an endpoint that accepts, rejects or hangs, and the delivery loop of a real node.
+//! Tests of signed webhook requests, and of the loop in which a real node delivers events to a destination.
 
 use std::collections::BTreeSet;
 use std::future::{IntoFuture, pending};
@@ -64,7 +64,8 @@ async fn request_is_signed_and_needs_a_timely_2xx() {
 /// The channel through which the test decides the result of a delivery.
 type DeliveryResultSender = oneshot::Sender<Result<(), DeliveryError>>;
 
-/// A destination that wants every `wanted_interval`th event, two at a time, and lets the test decide each delivery.
+/// A destination that accepts batches of up to two events. It wants only events whose sequence number is a
+/// multiple of `wanted_interval`. The test decides the result of each delivery.
 struct ScriptedDestination {
     wanted_interval: u64,
     deliveries: mpsc::Sender<(Vec<u64>, ConsumerPosition, DeliveryResultSender)>,
@@ -96,8 +97,8 @@ impl EventDestination for ScriptedDestination {
 struct DeliveryReceiver(mpsc::Receiver<(Vec<u64>, ConsumerPosition, DeliveryResultSender)>);
 
 impl DeliveryReceiver {
-    /// Asserts that the next delivery has the `expected` wanted events. That delivery blocks until the test
-    /// sends its result on the returned [`DeliveryResultSender`].
+    /// Asserts that the wanted events in the next delivery have the sequence numbers `expected`. That
+    /// delivery blocks until the test sends its result on the returned [`DeliveryResultSender`].
     async fn expect_delivery(&mut self, expected: &[u64]) -> (ConsumerPosition, DeliveryResultSender) {
         let (sequences, after, result_sender) = timeout(TEST_TIMEOUT, self.0.recv()).await.unwrap().unwrap();
         assert_eq!(sequences, expected);
@@ -221,7 +222,7 @@ async fn replay_interrupts_a_delivery_and_only_replay_from_now_skips_events() {
     .await;
 }
 
-/// A destination that stores only its cursor.
+/// A destination that stores only its cursor: the sequence number of the last event that it received.
 struct CursorOnlyDestination(AtomicU64);
 
 impl EventDestination for CursorOnlyDestination {

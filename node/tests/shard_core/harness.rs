@@ -1,5 +1,5 @@
-//! Drives a shard's core without threads, runtime or disk. The test controls commits, leadership checks and
-//! time.
+//! Drives a [`ShardCore`] without threads, a runtime or a disk. The test controls commits, leadership checks
+//! and time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +22,6 @@ use node::shard::stats::RequestStage;
 use raft::types::{LeaderId, LogId};
 
 const SECRET: ShardSecret = ShardSecret([7; 16]);
-/// The initial time.
 pub(crate) const START_TIME: UnixMillis = UnixMillis(1_700_000_000_000);
 
 pub(crate) struct ShardHarness {
@@ -31,12 +30,12 @@ pub(crate) struct ShardHarness {
     pub(crate) leader_term: LeaderTerm,
     pub(crate) proposed_batches: Vec<(u64, Batch)>,
     pub(crate) pending_checks: Vec<u64>,
-    /// Leader terms for which the core has requested the leader's log time.
+    /// One entry for each time that the core asked the leader for its clock reading.
     pub(crate) time_polls: Vec<LeaderTerm>,
     /// The core's requests for more stock from other shards, each with its request number.
     pub(crate) unit_requests: Vec<(u64, LaneDemand)>,
     pub(crate) replies: BTreeMap<&'static str, LeaderReply>,
-    /// Number of events in each publish action, or `None` if they were not collected.
+    /// The number of events in each `PublishEvents` action, or `None` if the action carried no event list.
     pub(crate) published_event_counts: Vec<Option<usize>>,
     /// Recorded latencies as `(stage, microseconds, requests)`.
     pub(crate) stage_samples: Vec<(RequestStage, u64, usize)>,
@@ -69,7 +68,8 @@ impl ShardHarness {
         }
     }
 
-    /// Returns a follower with an empty log that supports state machine versions up to `max_state_machine_version`.
+    /// Returns a follower that has an empty log and supports no newer state machine version than the given
+    /// one.
     pub(crate) fn with_max_state_machine_version(max_state_machine_version: u16) -> ShardHarness {
         let randomness = RandomSeeds { secret: SECRET, first_batch_nonce: 100 };
         ShardHarness {
@@ -82,7 +82,7 @@ impl ShardHarness {
         }
     }
 
-    /// Returns a follower with an empty log that uses `admission` for payments.
+    /// Returns a follower that has an empty log and asks `admission` whether a payment may start.
     pub(crate) fn with_payment_admission(admission: SharedPaymentAdmission) -> ShardHarness {
         let harness = ShardHarness::new();
         ShardHarness { core: harness.core.with_payment_admission(admission), ..harness }
@@ -163,7 +163,6 @@ impl ShardHarness {
         LogId::new(LeaderId::from(self.leader_term), self.log_index)
     }
 
-    /// Commits the oldest proposal.
     pub(crate) fn commit_oldest(&mut self) {
         let (nonce, batch) = self.proposed_batches.remove(0);
         let log_id = self.next_log_id();
@@ -238,7 +237,7 @@ impl ShardHarness {
         self.put_product_with_lanes(product, stock, payment, 1);
     }
 
-    /// Creates or updates a product whose stock is split into `lanes` shares, one per shard.
+    /// Creates or updates a product whose stock is split over `lane_count` shards.
     pub(crate) fn put_product_with_lanes(
         &mut self,
         product: &str,
@@ -280,7 +279,7 @@ impl ShardHarness {
         }
     }
 
-    /// Delivers a single request. Its reply is stored under `name`.
+    /// Delivers a single request. Its reply is stored under `reply_name`.
     pub(crate) fn send(&mut self, request: LeaderRequest, reply_name: &'static str) {
         self.handle_message(ShardMessage::Requests {
             arrived_at_us: self.clock_reading.boot_us,
@@ -294,7 +293,7 @@ impl ShardHarness {
         self.send(request, reply_name);
     }
 
-    /// Requests one unit of `shoe` for `buyer`. The reply is stored under `name`.
+    /// Requests one unit of `shoe` for `buyer`. The reply is stored under `reply_name`.
     pub(crate) fn reserve(&mut self, reply_name: &'static str, buyer: &str, key: &str) {
         let op = self.reserve_op(buyer, key, 1);
         self.submit(reply_name, op);
@@ -320,7 +319,7 @@ impl ShardHarness {
         ShardOp::Command(Command::Reserve(reserve), Some(scope))
     }
 
-    /// Requests one unit of `product`, to be paid through the provider in the same step.
+    /// Sends one request that both reserves a unit of `product` and pays through the payment provider.
     pub(crate) fn purchase(&mut self, reply_name: &'static str, product: &str, buyer: &str, key: &str) {
         let ShardOp::Command(Command::Reserve(reserve), Some(scope)) = self.reserve_op(buyer, key, 1) else {
             unreachable!("expected a reserve command with a key");
@@ -344,7 +343,7 @@ impl ShardHarness {
         reservation
     }
 
-    /// Requests payment of `reservation` through the provider.
+    /// Requests payment of `reservation` through the payment provider.
     pub(crate) fn pay(
         &mut self,
         reply_name: &'static str,

@@ -1,4 +1,4 @@
-//! Large request batches, and a buyer with many idempotency keys.
+//! Tests a shard's leader with large numbers of requests, and with a buyer who uses many idempotency keys.
 
 use engine::command::Cancel;
 use engine::{Command, IdempotencyScope, PaymentMode, Refusal, limits};
@@ -66,7 +66,8 @@ fn payment_is_admitted_while_attempts_fill_the_parking_queue() {
     shard.commit_all();
     shard.put_product_with_payment("shoe", 2, PaymentMode::Provider);
     let reservation = shard.reserve_and_commit("ann", "ann", "hold");
-    // The first attempt claims the last unit, and the others wait for its outcome.
+    // The first request claims the last unit. The others are parked: they wait in a bounded queue for the
+    // first request's outcome.
     for number in 0..=100_000 {
         shard.reserve("parked", &format!("buyer-{number}"), "hold");
     }

@@ -1,8 +1,8 @@
-//! Requests at a lane that has too few units. A lane is one shard's share of a product's stock, and each
-//! buyer reserves from one fixed lane, the home lane.
+//! Tests reservation requests at a stock lane (a shard's share of a product's stock) that has too few units.
+//! Each buyer reserves from one fixed lane, the home lane.
 //!
-//! The shard under test has lane 0 of two. The test acts as the coordinator, which answers the shard's
-//! inquiry for units by moving units or by proving an upper bound on the whole product's available stock.
+//! The shard under test has lane 0 of two. When it runs short, it requests units from the other lane. The
+//! test answers by transferring units, or by proving an upper bound on the whole product's available stock.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -41,7 +41,7 @@ fn lane_leader_with_stock(stock: u64) -> ShardHarness {
     make_lane_leader(ShardHarness::new(), stock, PaymentMode::External)
 }
 
-/// Commits `command`, and any parked requests that it unblocks.
+/// Commits `command`, and any waiting requests that it unblocks.
 fn execute(shard: &mut ShardHarness, command: Command) {
     shard.submit("command", ShardOp::Command(command, None));
     shard.flush();
@@ -83,8 +83,8 @@ fn stock_bound(available: u64) -> Option<StockBound> {
     rebalancer.plan_from_reads(&views, &[]).stock_bound
 }
 
-/// Answers the oldest request for units, and completes the leadership checks that refusals wait for. Returns
-/// the request's demand.
+/// Answers the shard's oldest request for units, and returns what the shard asked for. Also completes the
+/// pending leadership checks, because the shard confirms that it still leads before it sends a refusal.
 fn answer_unit_request(shard: &mut ShardHarness, stock_bound: Option<StockBound>) -> LaneDemand {
     let (request_number, demand) = shard.unit_requests.remove(0);
     shard.handle_message(ShardMessage::UnitRequestAnswered {
@@ -150,8 +150,8 @@ fn stock_bound_refuses_only_larger_requests_that_predate_the_unit_request() {
     answer_unit_request(&mut shard, stock_bound(0));
     assert!(is_sold_out(shard.replies.get("eve")) && !shard.replies.contains_key("fay"));
 
-    // A delayed duplicate of a refused request is fenced: it is rejected as superseded, not refused as sold
-    // out because of this lane's shortage.
+    // Ann's request was refused above. A delayed duplicate of it must be rejected as superseded. It must not
+    // be refused as sold out just because this lane is short.
     let op = shard.reserve_op(&buyer_in_lane_0("ann"), "key", 2);
     let delayed = LeaderRequest { sent_at: START_TIME, ..shard.build_request(op) };
     shard.send(delayed, "ann delayed");
@@ -215,8 +215,8 @@ fn shortage_found_when_applying_parks_attempts_and_edits() {
     };
     let [ann, bob] = ["ann", "bob"].map(|name| shard.reserve_and_commit(name, &buyer_in_lane_0(name), "key"));
     shard.replies.clear();
-    // An edit sets no units aside before it commits, so the leader proposes both edits and cyd's request,
-    // although only one unit is left.
+    // The leader does not set units aside for an uncommitted reservation edit. It therefore proposes both
+    // edits and cyd's request, although only one unit is left.
     shard.submit("ann", edit(ann));
     reserve(&mut shard, "cyd", 1);
     shard.submit("bob", edit(bob));

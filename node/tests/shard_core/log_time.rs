@@ -1,5 +1,5 @@
-//! Tests of log time (the leader's clock that timestamps log entries) across ticks, failovers, restarts and
-//! the expiry of many reservations at once.
+//! Tests log time, the leader's clock that timestamps log entries. The tests cover periodic timer ticks,
+//! failovers, restarts and the expiry of many reservations at once.
 
 use engine::{DurationMillis, ShardResponse, UnixMillis};
 use node::shard::clock::{LogTimeEstimate, NodeTime};
@@ -129,8 +129,9 @@ fn clock_correction_stops_without_quorum() {
     assert_eq!(shard.now(), before.after(DurationMillis(20_010)));
 }
 
-/// A rejoining node can receive a batch long after it was proposed, if its leader had no quorum meanwhile.
-/// That leader may then fail before it reports its time.
+/// A batch's timestamp can be stale: if the leader had no quorum, a rejoining follower receives the batch
+/// long after it was proposed. The leader may then fail before it reports its current time, so a follower
+/// must not set its clock from the batch.
 #[test]
 fn batch_timestamp_does_not_set_follower_time() {
     let mut leader = ShardHarness::leader_with_stock(1);

@@ -1,8 +1,8 @@
 //! Deterministic scenario tests of a shard's core (its decision logic, without I/O).
 //!
-//! An attempt is a reservation or purchase request. The leader parks (holds back) an attempt that needs units
-//! claimed by uncommitted requests. After refusing an idempotency key, the leader fences it: it rejects
-//! requests with that key that were sent before the refusal.
+//! The tests use two terms for what the leader does with a reservation request ("attempt"):
+//! - It *parks* (holds back) a request that needs units which uncommitted requests have claimed.
+//! - It *fences* (rejects) a request that was sent before the leader refused the same idempotency key.
 
 mod harness;
 mod high_volume;

@@ -1,4 +1,4 @@
-//! How the leader handles requests to join a queue of waiting buyers.
+//! Tests of how a shard's leader handles buyers' requests to join a queue (waiting room).
 
 use engine::command::UpgradeStateMachine;
 use engine::waiting_lists::{JoinRequest, QueueSettings, SaleMode, WaitingListCommand, WaitingListName};
@@ -18,7 +18,7 @@ fn join_queue_op(buyer: &str, group: &str) -> ShardOp {
     waiting_list_op(WaitingListCommand::Join(buyer.parse().expect("valid id"), request))
 }
 
-/// Returns a leader with a queue for `shoe`, which `ann` has joined.
+/// Returns a leader with a queue for the product group `shoe`. The buyer `ann` has joined the queue.
 fn leader_with_queue() -> ShardHarness {
     let mut shard = ShardHarness::leader_with_stock(10);
     let mode = SaleMode::Queue(QueueSettings {

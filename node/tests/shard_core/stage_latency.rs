@@ -1,4 +1,4 @@
-//! Per-stage latency samples that the core records.
+//! Tests the latency samples that a shard records for each stage of a request: queueing and committing.
 
 use node::shard::message::ShardMessage;
 use node::shard::stats::RequestStage;

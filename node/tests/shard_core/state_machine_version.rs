@@ -1,4 +1,4 @@
-//! Tests of the state machine version (version of the state machine's logic) that a leader writes into its batches.
+//! Tests which state machine version a shard's leader writes into the command batches that it proposes.
 
 use engine::Command;
 use engine::command::UpgradeStateMachine;
@@ -29,7 +29,7 @@ fn leader_proposes_with_active_state_machine_version() {
         ShardOp::Command(Command::UpgradeStateMachine(UpgradeStateMachine { version: 2 }), None),
     );
     shard.flush();
-    // This batch is proposed before the activation is applied, so it still uses version 1.
+    // This batch is proposed before the upgrade command is applied, so it still uses version 1.
     shard.reserve("meanwhile", "bob", "1");
     shard.flush();
     assert_eq!(

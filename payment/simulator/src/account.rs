@@ -1,4 +1,4 @@
-//! Provider accounts and API key authentication.
+//! The simulated Stripe accounts, and authentication by API key.
 
 use std::fmt;
 
@@ -22,8 +22,8 @@ pub struct Account {
 }
 
 impl Account {
-    /// Returns the default account with this number. For example, number 1 is `acct_1flashsale0001`, with the
-    /// keys `sk_test_flashsale_0001` and `pk_test_flashsale_0001`.
+    /// Returns an account whose id and keys are derived from `number`. For example, number 1 is
+    /// `acct_1flashsale0001`, with the keys `sk_test_flashsale_0001` and `pk_test_flashsale_0001`.
     pub fn numbered(number: u16) -> Account {
         Account {
             id: format!("acct_1flashsale{number:04}"),
@@ -52,7 +52,7 @@ pub(crate) enum ApiKeyKind {
 /// The authenticated sender of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Caller {
-    /// Index into the list of accounts.
+    /// Index of the account that the request acts for, in the slice passed to [`authenticate`].
     pub(crate) account_index: usize,
     pub(crate) key_kind: ApiKeyKind,
 }

@@ -1,5 +1,5 @@
-//! A report of every payment intent, charge, refund, dispute and idempotency key that the simulator stores.
-//! Tests compare it with the client's own records.
+//! A report of every payment intent, charge, refund, dispute and idempotency key that the Stripe simulator
+//! stores. Tests compare the report with the records of the application under test.
 
 use std::collections::HashMap;
 
@@ -96,7 +96,7 @@ pub struct AuditedRefund {
     pub amount: i64,
     pub status: RefundStatus,
     /// Time of the next scheduled status change, in milliseconds on the simulator's clock. Even a succeeded
-    /// refund can fail later, if the cardholder's bank returns it.
+    /// refund can fail later, if the cardholder's bank rejects it.
     pub changes_at: Option<i64>,
     /// Metadata set by the client.
     pub metadata: Metadata,
@@ -117,7 +117,7 @@ pub struct AuditedKey {
     pub path: String,
     /// HTTP status of the stored response.
     pub status: u16,
-    /// Id of the request that was executed.
+    /// Id of the first request that used the key.
     pub request: String,
     /// Execution time in milliseconds since the Unix epoch.
     pub at: i64,

@@ -20,7 +20,7 @@ pub(crate) enum CardBehavior {
     DeclinesAfterAuthentication(Decline),
     /// Succeeds, and requires authentication only if the merchant requests it.
     AuthenticationOptional,
-    /// Succeeds, but its refunds fail shortly after succeeding.
+    /// The payment succeeds. Each refund first succeeds, and fails shortly afterwards.
     RefundsFail,
     /// Succeeds, but its refunds stay pending for a while.
     RefundsPending,
@@ -38,7 +38,7 @@ pub(crate) struct DisputeGrounds<'a> {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TestCard {
-    /// Payment method id, valid in every account.
+    /// The card's payment method id, such as `pm_card_visa`. Every merchant account can use it.
     pub(crate) name: &'static str,
     pub(crate) number: &'static str,
     pub(crate) brand: &'static str,
@@ -65,7 +65,7 @@ impl TestCard {
 /// Expiry month and year of the built-in test cards.
 pub(crate) const TEST_CARD_EXPIRY: (i64, i64) = (12, 2034);
 
-/// A tokenized test card. It belongs to one account.
+/// A tokenized test card. It belongs to one merchant account.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct PaymentMethod {
     pub(crate) id: String,
@@ -79,7 +79,7 @@ pub(crate) struct PaymentMethod {
     pub(crate) customer: Option<String>,
 }
 
-/// Looks up a decline by the `decline_code` that fault scripts use.
+/// Looks up a decline by its `decline_code`. Fault injection scripts name declines by this code.
 pub(crate) fn find_decline(decline_code: &str) -> Option<Decline> {
     DECLINES.iter().find(|decline| decline.decline_code == decline_code).copied()
 }

@@ -1,7 +1,8 @@
 //! The simulator's clock: either the system clock or a virtual clock that is advanced manually.
 //!
-//! It drives object timestamps, authorization expiry, idempotency key expiry and webhook retries. Delays,
-//! stalls and rate limits always use real time, because they interact with the client's own timeouts.
+//! The clock drives object timestamps, authorization expiry, idempotency key expiry and webhook retries.
+//! Injected delays, stalls and rate limits always use real time, because they interact with the client's own
+//! timeouts.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -14,7 +15,8 @@ pub enum ClockMode {
     #[default]
     Real,
     /// A clock that moves only when advanced. It starts at the given Unix time in milliseconds, or at the
-    /// system time if `None`. It never starts before the last change that the simulator stored.
+    /// system time if `None`. After a restart, it never starts before the last change in the simulator's
+    /// stored state.
     Virtual(Option<i64>),
 }
 

@@ -1,10 +1,9 @@
-//! Startup errors.
+//! The errors that prevent the payment provider simulator from starting.
 
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-/// An error that prevents a simulator from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("invalid simulator options: {0}")]
@@ -13,7 +12,7 @@ pub enum Error {
     Listen { address: SocketAddr, source: io::Error },
     #[error("cannot load PEM CA certificates from {path}: {reason}", path = .path.display())]
     Ca { path: PathBuf, reason: String },
-    /// The ledger could not be opened.
+    /// The ledger file, which records the simulated payments, could not be opened.
     #[error(transparent)]
     Ledger(#[from] crate::ledger::LedgerError),
 }

@@ -1,4 +1,4 @@
-//! The `expand[]` parameter, which replaces ids with full objects.
+//! Stripe's `expand[]` parameter, which replaces ids in a response with full objects.
 
 use crate::form::FormFields;
 use crate::object::ApiError;
@@ -31,8 +31,8 @@ impl ObjectKind {
             (ObjectKind::Charge | ObjectKind::Refund | ObjectKind::Dispute, "payment_intent") => {
                 Some(ObjectKind::Intent)
             }
-            // The following properties cannot be expanded further. All except `refunds` and `customer` are
-            // always null.
+            // The objects that the following properties expand to have no expandable properties. In the
+            // simulator, all of these properties except `refunds` and `customer` are always null.
             (ObjectKind::Charge, "refunds") => Some(ObjectKind::Leaf),
             (ObjectKind::Charge | ObjectKind::Refund, "balance_transaction") => Some(ObjectKind::Leaf),
             (ObjectKind::Intent, "customer" | "on_behalf_of" | "application") => Some(ObjectKind::Leaf),

@@ -24,10 +24,11 @@ pub(crate) struct StoredResponse {
     pub(crate) digest: String,
     pub(crate) status: u16,
     pub(crate) body: String,
+    /// The value of the `Stripe-Should-Retry` response header, if it was sent.
     pub(crate) should_retry: Option<bool>,
     /// Id of the request that was executed.
     pub(crate) request: String,
-    /// Execution time in milliseconds on the simulator's clock.
+    /// When the request was executed, in milliseconds on the simulator's clock.
     pub(crate) at: i64,
 }
 

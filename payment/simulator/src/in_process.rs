@@ -1,4 +1,4 @@
-//! An in-process simulator with no listener and no ledger file (write-ahead log).
+//! Runs the Stripe simulator inside the calling process, without a network listener or files.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,9 +14,9 @@ use crate::options::Options;
 use crate::provider::{InitialState, SimulatedProvider};
 use crate::server::handle;
 
-/// A simulator that is called directly instead of over a network, for deterministic simulation.
+/// A Stripe simulator that deterministic tests call directly instead of over a network.
 ///
-/// With a virtual clock and a paused runtime, it does not depend on the system time. It does not deliver
+/// With a virtual clock and tokio's time paused, it does not depend on the system time. It does not deliver
 /// webhooks.
 pub struct InProcessSimulator {
     provider: Arc<SimulatedProvider>,
@@ -35,7 +35,7 @@ impl InProcessSimulator {
         Ok(InProcessSimulator { provider: Arc::new(SimulatedProvider::new(options, base_url, initial)) })
     }
 
-    /// Handles a request. Returns `None` if a fault resets the connection.
+    /// Handles a request. Returns `None` if an injected fault resets the connection.
     ///
     /// To model a request that completes after its client has timed out, keep polling the future.
     pub async fn handle(&self, request: Request<Bytes>) -> Option<Response<Bytes>> {
@@ -45,13 +45,13 @@ impl InProcessSimulator {
         }
     }
 
-    /// Returns an audit of all accounts. Time and memory are proportional to the size of the ledger.
+    /// Returns a report of the payments in all accounts. Time and memory grow with the number of payments.
     pub fn audit(&self) -> Audit {
         self.provider.audit()
     }
 
-    /// Returns a counter that grows with every new object, event and webhook delivery. It is a cheap way to
-    /// detect changes between audits.
+    /// Returns a counter that grows with every new API object, event and webhook delivery. Comparing it is a
+    /// cheap way to detect changes without calling [`Self::audit`].
     pub fn last_serial(&self) -> u64 {
         self.provider.lock_state().counters.last_serial
     }

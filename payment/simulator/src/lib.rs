@@ -1,5 +1,5 @@
-//! A payment provider simulator for tests: Stripe's payment API over HTTP, with a durable ledger, webhooks
-//! and scripted faults.
+//! A payment provider simulator for tests. It serves Stripe's payment API over HTTP, stores its state on
+//! disk, sends webhooks and injects scripted faults.
 //!
 //! Status codes, errors, retries, idempotent replays and signatures match Stripe's. The suites in
 //! `conformance/` check this with the official Python and Node clients. `docs/simulator.md` lists the

@@ -1,4 +1,4 @@
-//! HTTP requests and responses, independent of the connection that carries them.
+//! The Stripe simulator's HTTP requests and responses, independent of the connection that carries them.
 
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue, LOCATION, WWW_AUTHENTICATE};
@@ -105,12 +105,12 @@ impl ApiResponse {
         *response.status_mut() =
             StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         for (name, value) in self.headers {
-            // Skip echoed client input that is not a valid header value.
+            // Some values are copied from the request, so they can be invalid in a header. Skip those.
             if let Ok(value) = HeaderValue::try_from(value) {
                 response.headers_mut().insert(name, value);
             }
         }
-        // Responses from outside the API pipeline, such as a 413, have no request id yet.
+        // Responses that were not built through `RequestMeta`, such as a 413, have no request id yet.
         response.headers_mut().entry("request-id").or_insert_with(|| {
             HeaderValue::try_from(id::random_request_id()).expect("request ids are ASCII")
         });
@@ -140,7 +140,8 @@ impl RequestMeta {
         Reply::Respond(response)
     }
 
-    /// Builds the reply from a stored response, for the original request or a replay.
+    /// Builds the reply from a response in the form that is stored for idempotency keys. Both the original
+    /// request and its replays use this function.
     pub(crate) fn reply_from_stored_response(&self, stored: &StoredResponse, is_replay: bool) -> Reply {
         let mut response = ApiResponse::text(stored.status, "application/json", stored.body.clone());
         if let Some(retry) = stored.should_retry {

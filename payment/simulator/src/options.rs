@@ -1,4 +1,4 @@
-//! Simulator configuration.
+//! Configuration of the Stripe simulator.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -19,12 +19,14 @@ pub struct Options {
     pub listen: SocketAddr,
     /// Directory of the ledger (the write-ahead log), created if missing. Two simulators cannot share one.
     pub data_dir: PathBuf,
-    /// Seed for ids and faults. A seed in the fault script overrides it for faults.
+    /// The random seed for ids and injected faults. If the fault script has its own seed, faults use that
+    /// instead.
     pub seed: u64,
     pub faults: FaultScript,
     pub clock: ClockMode,
     pub rate_limits: ApiRateLimits,
-    /// Accounts. There must be at least one, and every account in the ledger must be listed.
+    /// The Stripe accounts to simulate. There must be at least one, and every account already stored in
+    /// `data_dir` must be listed.
     pub accounts: Vec<Account>,
     pub webhooks: WebhookOptions,
     /// PEM file of CA certificates to trust for HTTPS webhook endpoints, in addition to the system roots.

@@ -1,5 +1,5 @@
-//! The core of the simulator: the state of all accounts behind one lock, plus the clock and the ledger (the
-//! write-ahead log).
+//! The core of the Stripe simulator. It holds the state of all accounts behind one lock, the clock, and the
+//! ledger (the simulator's write-ahead log).
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -112,7 +112,8 @@ impl SimulatedProvider {
         Audit { accounts: state.stores.iter().map(AccountAudit::new).collect() }
     }
 
-    /// Advances a virtual clock and fires due timers before returning the new time.
+    /// Advances the clock, fires the due timers and returns the new time. Returns `None` unless the clock is
+    /// virtual.
     pub(crate) fn advance_clock(&self, by: Duration) -> Option<i64> {
         let now = self.clock.advance(by)?;
         self.fire_due_timers(&mut self.lock_state(), now);
@@ -120,8 +121,7 @@ impl SimulatedProvider {
         Some(now)
     }
 
-    /// Fires all timers that are due at `now`, so that no caller sees an expired authorization as still
-    /// valid.
+    /// Fires all timers that are due at `now_ms`, so that no caller sees an expired authorization as valid.
     pub(crate) fn fire_due_timers(&self, state: &mut ProviderState, now_ms: i64) {
         let context = self.internal_context(now_ms);
         for account in 0..state.stores.len() {
@@ -145,7 +145,7 @@ fn pop_due_timer(state: &mut ProviderState, account: usize, now_ms: i64) -> Opti
 pub(crate) struct InitialState {
     pub(crate) stores: Vec<AccountStore>,
     pub(crate) counters: IdCounters,
-    /// The latest time in the ledger.
+    /// The timestamp of the newest ledger entry.
     pub(crate) latest_ms: i64,
     pub(crate) ledger: Ledger,
 }

@@ -1,4 +1,4 @@
-//! Rate limits: a token bucket per account, and one per account and endpoint.
+//! Simulates Stripe's rate limits with one token bucket per account and one for each endpoint of an account.
 
 use std::collections::HashMap;
 
@@ -11,8 +11,8 @@ use crate::object::{ApiError, ErrorType};
 pub struct ApiRateLimits {
     /// Limit per account.
     pub per_account: Option<u32>,
-    /// Limit per account and endpoint. An endpoint is a method and route pattern, regardless of the id in the
-    /// path.
+    /// Limit for each endpoint of an account. An endpoint is an HTTP method and a route pattern, so requests
+    /// that differ only in the object id share a limit.
     pub per_endpoint: Option<u32>,
 }
 
@@ -55,7 +55,7 @@ impl RateLimiter {
         RateLimiter { rates, account_buckets: HashMap::new(), endpoint_buckets: HashMap::new() }
     }
 
-    /// Takes one token from each of the two buckets, or from neither if one is empty.
+    /// Takes one token from the account's bucket and one from the endpoint's, or none if either is empty.
     pub(crate) fn admit(
         &mut self,
         account: usize,

@@ -1,4 +1,4 @@
-//! Renders stored objects as Stripe API JSON, applying `expand`.
+//! Renders stored objects as Stripe API JSON, and applies Stripe's `expand` parameter.
 
 use serde_json::{Map, Value, json};
 
@@ -388,7 +388,7 @@ pub(crate) fn customer(customer: &Customer) -> Value {
     })
 }
 
-/// Renders a webhook endpoint. The secret is included only when it is created or rolled.
+/// Renders a webhook endpoint. Callers include the signing secret only after creating or rolling it.
 pub(crate) fn webhook_endpoint(endpoint: &WebhookEndpoint, should_include_secret: bool) -> Value {
     if endpoint.deleted {
         return json!({ "id": endpoint.id, "object": "webhook_endpoint", "deleted": true });

@@ -1,4 +1,4 @@
-//! Starts and stops a simulator. Its state is persisted in a write-ahead log, the ledger.
+//! Starts and stops the payment provider simulator. It persists its state in a write-ahead log, the ledger.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -54,7 +54,7 @@ impl RunningSimulator {
         &self.provider.base_url
     }
 
-    /// Returns the accounts and their keys.
+    /// Returns the simulated merchant accounts and their API keys.
     pub fn accounts(&self) -> &[Account] {
         &self.provider.accounts
     }
@@ -63,7 +63,7 @@ impl RunningSimulator {
     /// (`http://` or `https://`).
     ///
     /// Returns the signing secret, or `None` if the account does not exist. This is not an API request, so
-    /// faults do not apply to it.
+    /// injected faults do not affect it.
     pub fn set_webhook_endpoint(&self, account: &Account, url: impl Into<String>) -> Option<String> {
         let index = self.provider.accounts.iter().position(|candidate| candidate.id == account.id)?;
         let context = self.provider.internal_context(self.provider.clock.now_ms());
@@ -74,12 +74,13 @@ impl RunningSimulator {
         )
     }
 
-    /// Returns an audit of all accounts. Time and memory are proportional to the size of the ledger.
+    /// Returns a report of what all accounts have stored. Time and memory use grow with the size of the
+    /// ledger.
     pub fn audit(&self) -> Audit {
         self.provider.audit()
     }
 
-    /// Returns how often each rule of the fault script has fired, in script order.
+    /// Returns how often each fault injection rule has fired, in the order in which the rules were given.
     pub fn fault_counts(&self) -> Vec<u64> {
         self.provider.lock_state().faults.fire_counts()
     }

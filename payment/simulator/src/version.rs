@@ -1,8 +1,9 @@
 //! Supported Stripe API versions and their differences.
 //!
-//! For the endpoints served here, releases since 2025-03-31.basil differ only in how an intent specifies its
-//! payment method types. Earlier releases created a refund when an authorization was canceled. Sources:
-//! Stripe's changelog and the release list in the changelog of its Node client.
+//! The simulator supports versions from 2025-03-31.basil on. For the simulated endpoints, these differ only
+//! in how a payment intent specifies its payment method types. Earlier versions also created a refund when an
+//! authorization was canceled, which is not simulated. The sources are Stripe's API changelog and the
+//! changelog of Stripe's Node client.
 
 use crate::object::ApiError;
 
@@ -50,8 +51,8 @@ impl Default for ApiVersion {
 }
 
 impl ApiVersion {
-    /// Parses a version name. A version that Stripe has but the simulator lacks is rejected too, because
-    /// responses would have the wrong format.
+    /// Parses a version name. Rejects any version outside [`SUPPORTED_VERSIONS`], even a real Stripe version,
+    /// because the simulator's responses would have the wrong format for it.
     pub(crate) fn parse(name: &str) -> Result<ApiVersion, ApiError> {
         let known = SUPPORTED_VERSIONS.iter().find(|known| **known == name);
         known.map(|known| ApiVersion(known)).ok_or_else(|| {

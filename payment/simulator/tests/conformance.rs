@@ -1,5 +1,5 @@
-//! Runs the official Python and Node clients against the simulator. `simulator/conformance/install` installs
-//! them.
+//! Runs Stripe's official Python and Node clients against the Stripe simulator. The script
+//! `payment/simulator/conformance/install` installs the clients.
 //!
 //! If a client is not installed, its test prints a notice and passes. With `FLASHSALE_CONFORMANCE=required`
 //! it fails instead.
@@ -89,8 +89,8 @@ async fn python_client_conformance() {
 async fn node_client_conformance() {
     let package = install_dir().join("node/node_modules/stripe");
     let mut suite = Command::new("node");
-    // The client leaves request timers running, which would keep the process alive for 80 seconds after the
-    // tests.
+    // Force the exit. The client leaves request timers running, which would keep the process alive for 80
+    // seconds after the tests.
     suite.arg("--test-force-exit");
     suite
         .arg("--test")

@@ -1,7 +1,8 @@
-//! Requests to the provider. A write is built from a [`PaymentTask`], which is a provider operation that the
-//! replicated state requires, so every node builds the same request.
+//! Builds requests to the payment provider (Stripe). Each write is built from a [`PaymentTask`], which comes
+//! from the replicated state, so every node builds the same request.
 //!
-//! `exhausted_keys` counts a write's idempotency keys that are no longer usable; see `build_idempotency_key`.
+//! The provider stores a failure under the request's idempotency key, so a retry then needs a new key. The
+//! `exhausted_keys` parameter of each write counts the keys that were used up in this way.
 
 use std::fmt::Display;
 
@@ -15,12 +16,13 @@ use super::form::{FormEncoder, escape_path_segment};
 
 /// Version of the request bodies in this module, stored in the metadata of each new intent.
 ///
-/// An idempotency key is bound to its body. If a key was used with an older version, the provider refuses the
-/// newer body; the saga then fetches the object and continues with a new key.
+/// The provider binds an idempotency key to the first body sent with it. If a key was used with an older
+/// version, the provider refuses the newer body. The payment saga then fetches the intent or refund, and
+/// continues with a new key.
 pub const REQUEST_BODY_VERSION: u16 = 3;
 
-/// The body version for tasks without [`PaymentTask::intent_options`]. Such tasks belong to payments that were in
-/// flight during an upgrade.
+/// The body version for tasks without [`PaymentTask::intent_options`]. Such tasks belong to payments that
+/// were in flight during an upgrade.
 const BODY_VERSION_WITHOUT_OPTIONS: u16 = 2;
 
 /// The events that announce a change to a captured payment's refunds or disputes.
@@ -54,8 +56,9 @@ impl ProviderCall {
             .with_field(&["currency"], task.price.currency)
             .with_field(&["capture_method"], "manual");
         let form = match options.filter(|options| options.payment.is_confirmation_token) {
-            // The Payment Element offers the methods that the shop enabled in the dashboard, and the provider
-            // refuses its token if the intent has a fixed list of types. Redirects need a return URL.
+            // A confirmation token comes from Stripe's Payment Element, which offers the payment methods that
+            // the shop enabled in its dashboard. Stripe refuses the token if the intent has a fixed list of
+            // method types, so enable automatic methods. Without a return URL, exclude methods that redirect.
             Some(options) => {
                 form.with_field(&["automatic_payment_methods", "enabled"], true).with_optional_field(
                     &["automatic_payment_methods", "allow_redirects"],
@@ -102,7 +105,8 @@ impl ProviderCall {
         let form = FormEncoder::new()
             .with_field(&[parameter], method)
             .with_optional_field(&["return_url"], return_url);
-        // With a confirmation token the default is `true`, so a redirect must be requested explicitly.
+        // With a confirmation token, `use_stripe_sdk` defaults to `true`. Send `false` explicitly to get a
+        // redirect to the return URL.
         let use_sdk = (return_url.is_none() || task.has_confirmation_token()).then_some(return_url.is_none());
         let form = form.with_optional_field(&["use_stripe_sdk"], use_sdk);
         let form = form.with_field(&["expand", "0"], "latest_charge");
@@ -143,8 +147,8 @@ impl ProviderCall {
             .with_field(&["metadata", "reservation"], task.reservation)
             .with_field(&["metadata", "refund"], refund_id);
         let mut call = ProviderCall::post(task, Endpoint::CreateRefund, "/v1/refunds".to_owned(), form);
-        // When the operator asks to refund whatever remains, the amount can be reduced later. An idempotency
-        // key is bound to its request body, so the key must then include the amount.
+        // If the operator asked to refund whatever remains, the refund can be retried with a smaller amount.
+        // An idempotency key is bound to its request body, so the key must then include the amount.
         let discriminator = match task.step {
             PaymentTaskStep::Refund { remainder_of: Some(_), .. } => format!("{refund_id}-{amount}"),
             _ => refund_id.to_string(),
@@ -268,7 +272,8 @@ impl ProviderCall {
     }
 }
 
-/// Builds the idempotency key `{account}:{reservation}:{step}:{discriminator}`, well within 255 characters.
+/// Builds the idempotency key `{account}:{reservation}:{step}:{discriminator}`, which is well within Stripe's
+/// limit of 255 characters.
 ///
 /// `exhausted_keys` is the number of earlier keys of this step under which the provider has stored a failure.
 /// If nonzero, the number is appended to form a new key. A key is skipped only after such a failure, so every
@@ -301,7 +306,8 @@ fn inject_form_bug(task: &PaymentTask, method: &PaymentMethod, form: FormEncoder
         .with_field(&["metadata", "reservation"], task.reservation)
 }
 
-/// Makes the key unique to each call, which defeats idempotency, if an active test bug requires it.
+/// Makes the key unique to each call, which defeats idempotency. The `NewKeyPerCall` test bug does this to
+/// every key, and the `ChargeOnCreate` test bug to the keys that create intents.
 #[cfg(feature = "injected-bugs")]
 fn inject_key_bug(key: String) -> String {
     use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,4 +1,4 @@
-//! The provider's endpoints. Rate limits, timeouts and metrics are per endpoint.
+//! The payment provider's API endpoints. Rate limits, timeouts and metrics are per endpoint.
 
 use std::time::Duration;
 

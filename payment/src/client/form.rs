@@ -1,4 +1,4 @@
-//! Form encoding with the provider's bracket syntax for nested fields.
+//! Form encoding with Stripe's bracket syntax for nested fields.
 
 use std::fmt::Display;
 

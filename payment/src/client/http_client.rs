@@ -1,4 +1,4 @@
-//! Sends a single call to the provider and classifies the response.
+//! Sends a single call to the payment provider (Stripe) and classifies the response.
 
 use std::sync::Arc;
 
@@ -13,8 +13,9 @@ use super::response;
 use super::transport::Transport;
 use crate::config::{Accounts, BaseUrl, Config, Timeouts};
 
-/// Provider API version sent with every request. Versions up to 2026-08-26.dahlia accept the bodies of
-/// [`ProviderCall`] unchanged. From 2026-09-30.endive on, intents do not accept `payment_method_types`.
+/// The Stripe API version sent with every request. Versions up to 2026-08-26.dahlia accept the bodies of
+/// [`ProviderCall`] unchanged. From 2026-09-30.endive on, payment intents reject `payment_method_types`, so
+/// those bodies must change before an upgrade to that version.
 pub const API_VERSION: &str = "2025-09-30.clover";
 
 const USER_AGENT_VALUE: &str = concat!("flashsale/", env!("CARGO_PKG_VERSION"));

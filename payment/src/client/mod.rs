@@ -1,8 +1,8 @@
-//! HTTP client for the provider's API.
+//! HTTP client for the payment provider's (Stripe's) API.
 //!
-//! A [`ProviderCall`] is a plain value derived only from a task (a provider operation that the replicated state
-//! requires), so two nodes that run the same task send the same bytes under the same idempotency key. A
-//! [`CallOutcome`] classifies the response and distinguishes an unknown result from a definite failure.
+//! A [`ProviderCall`] is built only from replicated state. Two nodes that perform the same operation
+//! therefore send the same bytes under the same idempotency key. A [`CallOutcome`] classifies the response,
+//! and distinguishes a call that certainly failed from a call whose result is unknown.
 
 mod call;
 mod endpoint;

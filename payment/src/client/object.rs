@@ -1,5 +1,5 @@
-//! The provider's API objects, limited to the fields in use. Unknown fields are ignored and unknown statuses
-//! are preserved.
+//! The API objects of the payment provider (Stripe), limited to the fields in use. Unknown fields are ignored
+//! and unknown statuses are preserved.
 
 use std::collections::BTreeMap;
 
@@ -239,7 +239,7 @@ pub struct EvidenceDetails {
     pub due_by: Option<u64>,
 }
 
-/// An event, from a webhook or from the provider's list.
+/// An event that arrived by webhook or was read from the provider's event list.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub struct Event {
     pub id: String,
@@ -248,7 +248,7 @@ pub struct Event {
     /// Creation time, in Unix seconds.
     #[serde(default)]
     pub created: Value,
-    /// Holds the changed object, which may contain a client secret.
+    /// The changed object. It is hidden from logs, because it may contain a client secret.
     #[serde(default)]
     pub data: Option<Redacted<Value>>,
 }

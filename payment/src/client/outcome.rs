@@ -1,21 +1,21 @@
-//! Outcome of a single provider call.
+//! The outcome of one call to the payment provider (Stripe).
 
 use std::fmt;
 use std::time::Duration;
 
 use super::object::{Intent, ProviderObject};
 
-/// Classified result of a call. [`CallOutcome::Retry`] means that there is no definite result yet.
+/// The classified result of a call. Every variant except [`CallOutcome::Retry`] is final.
 #[derive(Clone, Debug, PartialEq)]
 pub enum CallOutcome {
-    /// The call succeeded, now or in an earlier request with the same key.
+    /// The call succeeded, now or in an earlier request with the same idempotency key.
     Success(ProviderObject),
     /// The card issuer declined the card.
     Declined(Decline),
     /// The provider refused the request.
     Refused(RefusedRequest),
     /// The idempotency key is no longer usable: the provider stored a failure for it, or forbade retrying
-    /// with it. The object can still be read, but another write needs a new key.
+    /// with it. The payment intent or refund can still be read, but another write needs a new key.
     KeyExhausted { status: u16 },
     /// The result is unknown, or nothing was executed. Retry with the same key.
     Retry(Retry),
@@ -25,7 +25,7 @@ pub enum CallOutcome {
 pub struct Decline {
     /// The issuer's decline code, or else the provider's error code.
     pub code: String,
-    /// State of the intent after the decline.
+    /// State of the payment intent after the decline.
     pub intent: Option<Box<Intent>>,
 }
 
@@ -42,11 +42,11 @@ pub struct RefusedRequest {
 }
 
 impl RefusedRequest {
-    /// Returns whether the buyer's input caused the refusal, rather than this server or the shop's account.
+    /// Returns whether the buyer's input caused the refusal, rather than this server or its Stripe account.
     pub fn is_caused_by_buyer(&self) -> bool {
         match self.error.code.as_deref() {
-            // The account cannot use this type of payment method, so the buyer is not at fault, whatever
-            // `param` is.
+            // The Stripe account cannot use this type of payment method, so the buyer is not at fault,
+            // whatever `param` is.
             Some("payment_method_unactivated") => false,
             Some(
                 "email_invalid"
@@ -105,7 +105,7 @@ pub enum RetryReason {
     KeyInUse,
     /// A rate limit was exceeded. Nothing was executed.
     RateLimited(RateLimitScope),
-    /// Another request holds the object's lock. Nothing was executed.
+    /// The provider locked the requested object for another request. Nothing was executed.
     LockTimeout,
     /// The provider returned a 5xx status.
     ServerError(u16),
@@ -119,13 +119,14 @@ pub enum RetryReason {
     TimedOut,
     /// The response is too long or not in the provider's format.
     InvalidResponse,
-    /// The provider rejected the account's API key. Needs an operator.
+    /// The provider rejected the API key. An operator must correct it.
     Unauthorized(u16),
-    /// The response did not come from the API. An operator should check any proxy on the path.
+    /// The status suggests that the provider's API did not send the response. An operator should check any
+    /// proxy on the path.
     UnexpectedStatus(u16),
-    /// No account with this name is configured. Needs an operator.
+    /// The call names a Stripe account that is not configured. An operator must add it.
     UnknownAccount,
-    /// The rate limiter's queue is full. Nothing was sent.
+    /// Too many calls are waiting for this client's own rate limiter. Nothing was sent.
     QueueFull,
     /// The call was cancelled locally while it waited for a rate limit permit. Nothing was sent.
     Cancelled,

@@ -1,4 +1,4 @@
-//! Classifies an HTTP response as a call outcome.
+//! Classifies the payment provider's HTTP response as a [`CallOutcome`].
 
 use std::time::Duration;
 
@@ -52,7 +52,7 @@ struct ErrorResponse<'a> {
 
 impl ErrorResponse<'_> {
     fn into_outcome(self) -> CallOutcome {
-        // A concurrent request with the same key may still succeed, so the outcome is still unknown.
+        // A concurrent request with the same idempotency key may still succeed, so the outcome is unknown.
         if self.error_code() == Some("idempotency_key_in_use") {
             return self.retry(RetryReason::KeyInUse);
         }

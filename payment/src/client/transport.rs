@@ -1,4 +1,5 @@
-//! Transport for provider requests: HTTP in production, replaceable in simulations.
+//! Sends requests to the payment provider. Production uses HTTP, and simulations substitute their own
+//! transport.
 
 use std::error::Error;
 use std::fmt;
@@ -15,7 +16,8 @@ use tracing::{debug, warn};
 use super::outcome::RetryReason;
 use crate::config::Config;
 
-/// Limits on idle connections. Stripe closes an idle connection after about a minute.
+/// Limits on idle connections. The timeout is shorter than the minute or so after which Stripe closes an idle
+/// connection.
 const IDLE_CONNECTIONS_MAX: usize = 64;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
 
@@ -71,8 +73,8 @@ impl Transport for HttpTransport {
         Box::pin(async move {
             let request = request.try_into().map_err(|_| RetryReason::Unreachable)?;
             let response = self.client.execute(request).await;
-            // Connecting includes the proxy tunnel and the TLS handshake. After any other error, the provider may
-            // have received the request.
+            // A connect error means that nothing was sent, even if the proxy tunnel or the TLS handshake
+            // failed. After any other error, the provider may have received the request.
             let is_unreachable = response.as_ref().is_err_and(reqwest::Error::is_connect);
             let was_unreachable = self.is_unreachable.swap(is_unreachable, Ordering::Relaxed);
             let response = response.map_err(|error| {

@@ -1,4 +1,4 @@
-//! The shop's provider accounts and the assignment of buyers to them.
+//! The merchant's accounts at the payment provider (Stripe), and the assignment of buyers to them.
 
 use std::collections::BTreeMap;
 
@@ -68,7 +68,7 @@ impl KeyMode {
     }
 }
 
-/// One of the shop's accounts at the provider.
+/// One of the merchant's accounts at the payment provider.
 #[derive(Clone, Debug)]
 pub struct Account {
     /// Name in the configuration. Reservations store the name, not the API key, so the key can be rotated.
@@ -100,7 +100,7 @@ pub enum AccountsError {
     TooMany(usize),
     #[error("two payment accounts are named {0}: names must be unique")]
     DuplicateName(AccountName),
-    /// The publishable key, which every buyer receives, is a secret.
+    /// The publishable key has the prefix of a secret. It must not be used, because every buyer receives it.
     #[error(
         "the publishable_key of the payment account {0} looks like a secret and would be sent to every \
          buyer: use the key that begins with pk_, and roll this one at the provider if it was exposed"
@@ -162,12 +162,12 @@ impl Accounts {
         self.0.values()
     }
 
-    /// Returns the account at which `buyer` pays. The account must be known before the sale, because cards
-    /// are tokenised per account.
+    /// Returns the account that receives `buyer`'s payments. The choice must be known before the sale,
+    /// because a tokenised card works only with the account that tokenised it.
     ///
-    /// Uses rendezvous hashing (Thaler and Ravishankar, 1998): the account with the highest hash of its name
-    /// and the buyer wins. Adding an account only moves buyers to that account, and retiring an account only
-    /// moves its own buyers.
+    /// Uses rendezvous hashing (Thaler and Ravishankar, 1998): each account's name is hashed with the buyer
+    /// id, and the highest hash wins. Adding an account only moves buyers to that account, and retiring an
+    /// account only moves its own buyers.
     ///
     /// The hash input is the account name, a zero byte (which no name contains) and the buyer id. The hash is
     /// the first 8 bytes of the input's SHA-256, so it is the same on every node and in every release. Costs

@@ -1,4 +1,4 @@
-//! Base URL of the provider's API.
+//! The base URL of the payment provider's API.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -9,7 +9,7 @@ use http::Uri;
 pub enum BaseUrlError {
     #[error("the provider's base URL must be https://HOST or https://HOST:PORT, with no path or query")]
     Malformed,
-    /// Secret keys would be sent unencrypted.
+    /// The URL uses `http` for a remote host, so secret API keys would be sent unencrypted.
     #[error(
         "a remote provider requires https; http is for loopback addresses only, unless `insecure` is set"
     )]

@@ -13,9 +13,9 @@ pub use secret::{InvalidSecret, Secret};
 
 #[derive(Clone, Debug)]
 pub struct WebhookSecret {
-    /// Account whose events the secret signs, or `None` for any account.
+    /// The provider account whose webhook events the secret signs, or `None` for any account.
     pub account: Option<AccountName>,
-    /// The secret. An account has two secrets during rotation.
+    /// The signing secret. During rotation, an account has two `WebhookSecret` values.
     pub secret: Secret,
 }
 
@@ -30,7 +30,7 @@ pub struct Config {
     pub refund_recheck_interval: Duration,
     /// Time that a buyer has to authorize a payment, including 3-D Secure.
     pub payment_window: Duration,
-    /// Interval at which the cluster lists each account's refund and dispute events, in case webhooks are lost.
+    /// Interval between polls of each account's refund and dispute events, in case webhooks are lost.
     pub event_poll_interval: Duration,
 }
 

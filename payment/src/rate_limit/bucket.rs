@@ -1,8 +1,9 @@
-//! Single-token bucket with an adaptive rate: additive increase, multiplicative decrease.
+//! Limits the rate of calls to the payment provider with a bucket that holds one token. The rate adapts to
+//! 429 responses by additive increase and multiplicative decrease.
 
 use std::time::Duration;
 
-/// Fraction of the limit at which the bucket runs. The other 2% leaves room for `CATCH_UP_MAX`.
+/// Fraction of the configured rate limit that the bucket uses. The other 2% leaves room for `CATCH_UP_MAX`.
 const UTILIZATION: f64 = 0.98;
 /// A token may be taken up to this late without delaying the next token. Catching up adds at most 2% to the
 /// tokens in any one second.

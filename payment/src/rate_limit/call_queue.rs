@@ -1,8 +1,8 @@
-//! Earliest-deadline-first queue of provider calls. Grants permits and estimates queueing delay.
+//! Earliest-deadline-first queue of calls to the payment provider. It grants permits within the provider's
+//! rate limits, and estimates the queueing delay.
 //!
-//! A payment passes three stages. It is admitted if it can be authorized in time. It then waits for a permit
-//! to start. Finally, it waits for a permit for each of its calls. A waiter is a queued request for either
-//! kind of permit.
+//! A new payment is admitted only if it can be authorized before its deadline. It then waits for a permit to
+//! start, and after that for one permit per call. Each queued request for a permit is called a waiter.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,8 +14,9 @@ use super::start_queue::{ExpectedArrivals, StartQueue};
 use crate::client::{Endpoint, RateLimitScope};
 use crate::config::Accounts;
 
-/// Maximum number of waiters per account. Waiters with and without a deadline are counted separately, so that
-/// neither kind blocks the other. A longer queue would not drain before its payments' 15-minute deadline.
+/// Maximum number of waiters per provider account. Waiters with and without a deadline are counted
+/// separately, so that neither kind blocks the other. A payment must be authorized within 15 minutes, and a
+/// longer queue would not drain in that time.
 const WAITERS_PER_ACCOUNT_MAX: usize = 50_000;
 /// Time that a payment needs besides waiting for permits: Raft commits and two provider round trips.
 const PAYMENT_OVERHEAD: Duration = Duration::from_secs(3);
@@ -47,8 +48,8 @@ struct AccountQueue<W> {
     admitted_payments: ExpectedArrivals,
 }
 
-/// Waiters of all accounts. `W` is the handle that wakes a waiter. Times are monotonic and relative to an
-/// epoch that the caller chooses.
+/// The queued permit requests of all provider accounts. `W` is the handle that wakes a waiter. Times are
+/// monotonic and relative to an epoch that the caller chooses.
 #[derive(Debug)]
 pub(super) struct CallQueue<W> {
     accounts: BTreeMap<AccountName, AccountQueue<W>>,
@@ -115,7 +116,7 @@ impl<W> CallQueue<W> {
         self.accounts.values().flat_map(grant_times).flatten().min()
     }
 
-    /// Lowers the rate after a 429 response.
+    /// Lowers the call rate of the account or the endpoint after the provider responded with HTTP 429.
     pub(super) fn on_rate_limited(
         &mut self,
         account: &str,
@@ -186,8 +187,8 @@ impl<W> AccountQueue<W> {
     /// Estimates an upper bound, at the current rates, on the time to authorize a payment arriving at `now`.
     ///
     /// Assumes the worst case: all queued calls with a deadline go first, and calls without a deadline use
-    /// their full share of the account's rate. Every create call is expected to be followed by a confirm
-    /// call.
+    /// all of the rate that is reserved for them. Every call that creates a payment intent is expected to be
+    /// followed by a call that confirms it.
     fn estimate_latency(&mut self, now: Duration) -> Duration {
         let expected_payments = self.admitted_payments.count(now)
             + self.start_queue.waiter_count()

@@ -1,5 +1,5 @@
-//! Per-endpoint queues of one provider account. A waiter is a call that awaits a rate limit permit, and `W`
-//! is the handle that wakes it.
+//! Queues of the API calls that wait for a rate limit permit, one queue per endpoint of a payment provider
+//! account. `W` is the handle that wakes a waiting call.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,8 +14,8 @@ pub(super) type QueueKey = (Duration, u64);
 /// Lowest key of the waiters without a deadline, which are queued with `Duration::MAX`.
 const NO_DEADLINE: QueueKey = (Duration::MAX, 0);
 /// Maximum number of consecutive permits for calls with a deadline, while a call without a deadline is ready.
-/// Without this limit, a steady flow of payments would starve cancellations, and buyers' funds would stay on
-/// hold.
+/// Payments have a deadline and cancellations do not. Without this limit, a steady flow of payments would
+/// starve cancellations, and buyers' funds would stay on hold.
 const DEADLINE_STREAK_MAX: u32 = 7;
 /// Share of an account's permits that is guaranteed to calls with a deadline.
 pub(super) const DEADLINE_PERMIT_SHARE: f64 = 7.0 / 8.0;
@@ -28,7 +28,7 @@ pub(super) struct EndpointQueue<W> {
 }
 
 impl<W> EndpointQueue<W> {
-    /// Returns the first key at or after `from`, if the endpoint has a token at `now`.
+    /// Returns the first waiter's key that is at least `from`, if the endpoint's bucket has a token at `now`.
     fn first_ready_key(&self, now: Duration, from: QueueKey) -> Option<QueueKey> {
         if self.bucket.ready_at() > now {
             return None;

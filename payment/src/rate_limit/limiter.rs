@@ -1,5 +1,5 @@
-//! The async rate limiter, which drives the call queue, and admission control. Admission control refuses a
-//! payment up front if the payment cannot be authorized in time.
+//! An async rate limiter for calls to the payment provider. It also provides admission control, which refuses
+//! a new payment up front if the queued calls would make that payment miss its deadline.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -41,7 +41,8 @@ impl LimiterState {
         let now = self.now();
         let mut queue = self.lock_queue();
         while let Some(waiter) = queue.grant(now) {
-            // If the waiter was just dropped, its permit is wasted. That errs on the side of fewer calls.
+            // If the waiter was just dropped, its permit is wasted. That is safe: it only lowers the call
+            // rate.
             let _result = waiter.send(());
         }
         queue.next_grant_at().map(|at| self.epoch + at)
@@ -75,8 +76,8 @@ impl CallRateLimiter {
         CallRateLimiter { state, shutdown, stopped, task: Mutex::new(Some(task)) }
     }
 
-    /// Waits until a payment may start, which is when its first call is about to get a permit. Earlier
-    /// deadlines go first. Dropping the future removes the waiter from the queue.
+    /// Waits until a new payment may start, which is shortly before the rate limit allows its first call.
+    /// Earlier deadlines go first. Dropping the future removes the waiter from the queue.
     ///
     /// # Errors
     /// Returns [`PermitError`] if the queue is full, the account is unknown, or the limiter has shut down.
@@ -182,26 +183,27 @@ impl Drop for QueueGuard<'_> {
     }
 }
 
-/// The error for a refused payment. Holds the time by which the payment would miss its deadline.
+/// The error for a payment that admission control refused. Holds how late the payment would be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the payment would miss its deadline by {} s; retry after that delay", .0.as_secs_f64())]
 pub struct RetryAfter(pub Duration);
 
-/// Handle that admits payments based on this node's call queue. It is cheap to clone, and a check holds a
-/// lock for about a microsecond.
+/// Decides whether to accept a new payment, based on the calls already queued on this node. It is cheap to
+/// clone, and a check holds a lock for about a microsecond.
 #[derive(Clone, Debug)]
 pub struct AdmissionControl {
     state: Arc<LimiterState>,
 }
 
 impl AdmissionControl {
-    /// Admits a payment if it can be created and confirmed by `deadline`, after all queued and previously
-    /// admitted payments.
+    /// Admits a payment if its intent can be created and confirmed by `deadline`, after all queued and
+    /// previously admitted payments.
     ///
-    /// The payment reserves capacity until it joins the queue or is released, for at most five seconds.
+    /// An admitted payment counts against later admissions until it joins the call queue,
+    /// [`AdmissionControl::release`] is called, or five seconds have passed.
     ///
     /// # Errors
-    /// Returns [`RetryAfter`] with the time by which the payment would miss `deadline`.
+    /// Returns [`RetryAfter`] with how far past `deadline` the payment would finish.
     pub fn try_admit(&self, account: &str, deadline: Instant) -> Result<(), RetryAfter> {
         let now = self.state.now();
         let deadline = self.state.since_epoch(deadline);

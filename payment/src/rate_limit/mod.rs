@@ -1,7 +1,8 @@
-//! Client-side rate limiting of provider calls, earliest deadline first.
+//! Client-side rate limiting of calls to the payment provider. The call with the earliest deadline goes
+//! first.
 //!
-//! The call queue holds the scheduling logic and uses no clock or tasks; [`CallRateLimiter`] drives it.
-//! Limits apply per account, so all shards that a node leads share one queue for each account.
+//! `call_queue` holds the scheduling logic and uses no clock or tasks; [`CallRateLimiter`] drives it. The
+//! provider limits each merchant account separately, so a node keeps one queue per account.
 
 mod bucket;
 mod call_queue;

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use super::endpoint_queues::QueueKey;
 
-/// How many seconds before its first provider call a payment may start. The start must be committed to the
-/// Raft log before that call. Without this lead time, call permits would go unused during the commit.
+/// How many seconds before its first call to the payment provider a payment may start. The start must be
+/// committed to the Raft log before that call. Without this lead time, the rate limiter's call permits would
+/// go unused during the commit.
 const START_LEAD_TIME_SECS: f64 = 2.0;
 
-/// Payments waiting to start. A payment's time limit runs from its start, so it starts only when its first
-/// call is about to get a permit.
+/// Payments waiting to start. A payment's time limit runs from its start, so a payment starts only when its
+/// first provider call is about to get a rate limit permit.
 #[derive(Debug)]
 pub(super) struct StartQueue<W> {
     waiters: BTreeMap<QueueKey, W>,
@@ -44,8 +45,8 @@ impl<W> StartQueue<W> {
         self.started_payments.pop();
     }
 
-    /// Returns the next waiter that may start at `now`, given `queued_creates` create calls that drain at
-    /// `rate` per second.
+    /// Returns the next waiter that may start at `now`. `queued_creates` is the number of queued calls that
+    /// create a payment intent, and `rate` is how many of those calls are sent per second.
     pub(super) fn grant(&mut self, now: Duration, queued_creates: usize, rate: f64) -> Option<W> {
         let backlog =
             f64::from(u32::try_from(queued_creates + self.started_payments.count(now)).unwrap_or(u32::MAX));
@@ -57,14 +58,15 @@ impl<W> StartQueue<W> {
         Some(waiter)
     }
 
-    /// Returns when the oldest started payment stops being counted, which lets a waiting payment start.
+    /// Returns when the oldest entry in `started_payments` expires, which makes room for a waiting payment.
+    /// Returns `None` if no payment is waiting.
     pub(super) fn next_grant_at(&self) -> Option<Duration> {
         if self.waiters.is_empty() { None } else { self.started_payments.next_expiry() }
     }
 }
 
-/// Maximum time that a payment is counted in [`ExpectedArrivals`], if it neither joins its queue nor is
-/// abandoned. After this time, the payment's Raft proposal has committed or timed out.
+/// Maximum time that a payment stays in [`ExpectedArrivals`]. By then, the payment's Raft proposal has
+/// committed or timed out, so the payment is no longer expected.
 const ARRIVAL_TTL: Duration = Duration::from_secs(5);
 
 /// Payments on their way to a queue, stored as timestamps, oldest first. An admitted payment is on its way to

@@ -1,4 +1,4 @@
-//! Rate limiter tests with paused time.
+//! Tests the rate limiter for calls to the payment provider, using tokio's paused clock.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -35,7 +35,7 @@ fn new_limiter(names: &[&str]) -> Arc<CallRateLimiter> {
     Arc::new(CallRateLimiter::new(&accounts(names)))
 }
 
-/// Waits for a permit without a deadline at account "a".
+/// Waits for a permit to call `endpoint` on the provider account "a". The request has no deadline.
 async fn acquire_permit(limiter: &CallRateLimiter, endpoint: Endpoint) {
     limiter.acquire(&account_name("a"), endpoint, None).await.expect("a permit");
 }
@@ -45,9 +45,9 @@ type PermitLog = Arc<Mutex<BTreeMap<(AccountName, Endpoint), Vec<Duration>>>>;
 /// Period in which an authorization can be captured.
 const CAPTURE_WINDOW: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
-/// Acquires the permits for one order, with the deadlines that the saga uses, and logs when each was granted.
-/// Panics if a permit is late. The create and confirm calls are due at the end of `PAYMENT_WINDOW` or at
-/// `release_by` (when the reserved stock is released), whichever is earlier.
+/// Acquires the permits for one order, with the deadlines that the payment saga uses, and logs when each was
+/// granted. Panics if a permit is late. The create and confirm calls are due at the end of `PAYMENT_WINDOW`
+/// or at `release_by` (when the reserved stock is released), whichever is earlier.
 async fn acquire_order_permits(
     limiter: Arc<CallRateLimiter>,
     log: PermitLog,
@@ -86,8 +86,8 @@ async fn orders_drain_at_rate_limit_and_meet_deadlines() {
     let mut orders = JoinSet::new();
     for n in 0..10_000_u64 {
         let account = account_name(names[usize::try_from(n % 5).expect("fits in usize")]);
-        // Allow only half a second more than admission requires (24.5 payments per second plus 3 s of
-        // overhead), so that there is no slack for reordering.
+        // `try_admit` assumes 24.5 payments per second plus 3 s of overhead. Each deadline is only half a
+        // second later than that estimate, so a payment that is served out of order misses it.
         let position = u32::try_from(n / 5).expect("fits in u32");
         let release_by =
             started_at + Duration::from_millis(3_500) + Duration::from_secs(2) * (position + 1) / 49;
@@ -102,8 +102,8 @@ async fn orders_drain_at_rate_limit_and_meet_deadlines() {
     }
     orders.join_all().await;
     let seconds = started_at.elapsed().as_secs_f64();
-    // 2,000 orders per account take 80 s at 25 calls per second per endpoint, plus the time to fill and drain
-    // the pipeline.
+    // 2,000 orders per account take 80 s at 25 calls per second per endpoint. The 5% margin allows for the
+    // start and the end of the run, when some endpoints are idle.
     assert!(seconds <= 80.0 / 0.95, "{seconds} s");
     limiter.shutdown().await;
     let log = log.lock().expect("the log");
@@ -191,7 +191,8 @@ async fn admission_refuses_late_payment() {
     let admission = limiter.admission_control();
     let deadline = Instant::now() + Duration::from_secs(120);
     let admitted = (0..10_000).filter(|_| admission.try_admit("a", deadline).is_ok()).count();
-    // Just under 25 payments per second are admitted for the 117 s that remain after the fixed overhead.
+    // The limiter subtracts 3 s of overhead from the deadline, and admits just under 25 payments per second
+    // for the remaining 117 s.
     assert!((2_840..=2_925).contains(&admitted), "{admitted}");
     let retry_after = admission.try_admit("a", deadline).expect_err("no capacity is left");
     assert!(retry_after.0 <= Duration::from_secs(1), "{retry_after}");
@@ -263,7 +264,7 @@ async fn payment_starts_shortly_before_first_call() {
         orders.spawn(async move {
             let deadline = started_at + Duration::from_secs(900) + Duration::from_millis(n);
             limiter.acquire_start(&account_name("a"), Some(deadline)).await.expect("a start permit");
-            // Simulate the log commit that records the start.
+            // Simulate the Raft commit that records the start of the payment.
             sleep(Duration::from_millis(200)).await;
             let payment_started_at = Instant::now();
             let pay_by = payment_started_at + Duration::from_secs(120);

@@ -1,5 +1,5 @@
-//! Checks a single payment intent against flashsale's own (local) records. A sale is an order paid through
-//! the provider. Amounts are in minor units.
+//! Checks a single Stripe payment intent against flashsale's own (local) records. Amounts are in minor
+//! currency units.
 
 use engine::OrderId;
 use engine::types::text::AccountName;
@@ -24,7 +24,7 @@ pub(super) fn check_paid_order(
             .into_iter()
             .chain(check_refunds(paid_order, intent, refunds))
             .collect(),
-        // The saga has yet to capture the funds.
+        // The payment is authorized, and flashsale has yet to capture the funds.
         (CaptureState::Pending, IntentStatus::RequiresCapture) => Vec::new(),
         (_, status) => vec![missing_charge(paid_order, Some(status.as_str().to_owned()))],
     }

@@ -1,5 +1,5 @@
-//! Matches sales (orders paid through the provider) to the intents in the provider's ledger (the objects that
-//! its API lists). Matching is by intent id, which is unique across all accounts.
+//! Matches paid orders to the payment intents that the payment provider's API lists. Matching is by intent
+//! id, which is unique across all of the merchant's provider accounts.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +11,8 @@ use super::difference::{Difference, ReconciliationReport};
 use super::order_source::{CaptureState, PaidOrder, ReservationProgress};
 use crate::client::Intent;
 
-/// State of a running reconciliation. Memory use is proportional to the number of sales not yet seen in the
-/// ledger.
+/// The state of a running reconciliation. Memory use is proportional to the number of orders whose intent has
+/// not been seen yet.
 #[derive(Debug)]
 pub(super) struct Comparison {
     unmatched_orders: BTreeMap<String, PaidOrder>,
@@ -30,8 +30,8 @@ impl Comparison {
         }
     }
 
-    /// Matches one intent from the ledger. Returns a suspected difference, which the caller must verify
-    /// against current state.
+    /// Matches one of the provider's intents to its order. Returns a suspected difference if they disagree.
+    /// The orders were read earlier, so the caller must confirm the difference with fresh data.
     pub(super) fn match_intent(
         &mut self,
         account: &AccountName,
@@ -62,8 +62,8 @@ impl Comparison {
         verified.into_iter().for_each(|difference| self.report.push(difference));
     }
 
-    /// Reports the unmatched sales as missing charges. They need no verification: the sales were read before
-    /// the ledger, so their intents already existed.
+    /// Reports each unmatched order as a missing charge. These differences need no confirmation. The orders
+    /// were read before the intents were listed, so the list should have contained their intents.
     pub(super) fn finish(mut self) -> ReconciliationReport {
         for paid_order in std::mem::take(&mut self.unmatched_orders).into_values() {
             if paid_order.is_in_period && paid_order.capture != CaptureState::Failed {
@@ -74,23 +74,23 @@ impl Comparison {
     }
 }
 
-/// An apparent difference that must be verified against current state.
+/// An apparent difference that may only be due to outdated data. It must be confirmed with fresh data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum SuspectedDifference {
     /// The intent does not match its order, which was read earlier.
     PaidOrder(Box<PaidOrder>),
-    /// The intent has captured or authorized funds but matches no listed order.
+    /// The intent has captured or authorized funds but matches none of the paid orders.
     Orphan(OrphanIntent),
 }
 
-/// An intent with funds that no listed sale accounts for.
+/// An intent that has captured or authorized funds but matches none of the paid orders.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct OrphanIntent {
     /// Reservation that the intent was created for.
     pub(super) reservation: String,
-    /// Payment attempt, from the intent's metadata.
+    /// The number of the reservation's payment attempt, from the intent's metadata.
     attempt: Option<u8>,
-    /// The intent's order, if the intent has a cancelled order.
+    /// The order that was created for this intent, if that order was cancelled because the capture failed.
     pub(super) order: Option<OrderId>,
 }
 
@@ -100,9 +100,10 @@ impl OrphanIntent {
         OrphanIntent { reservation, attempt, order: None }
     }
 
-    /// Returns this orphan, or `None` if `progress` explains the intent. An intent is explained if it belongs
-    /// to a valid order or to a payment in progress. A payment in progress includes its earlier attempts,
-    /// because their cancellation or refund may still be running.
+    /// Returns `None` if the reservation's current `progress` explains the intent, and returns `self`
+    /// otherwise. The intent is explained if it belongs to a valid order or to a payment in progress. Earlier
+    /// attempts of a payment in progress count too, because their cancellation or refund may still be
+    /// running.
     pub(super) fn unexplained_by(
         self,
         intent: &Intent,

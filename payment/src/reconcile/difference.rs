@@ -1,4 +1,4 @@
-//! Reconciliation results.
+//! The results of comparing flashsale's orders with the payment provider's records.
 
 use engine::OrderId;
 use engine::types::text::AccountName;

@@ -1,4 +1,4 @@
-//! Paginated reads of the provider's ledger: the intents and refunds of an account.
+//! Reads the payment provider's ledger (the payment intents and refunds of a merchant account) page by page.
 
 use std::time::Duration;
 
@@ -16,8 +16,9 @@ const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
 /// Sanity limit on the number of refunds of one intent.
 const REFUNDS_MAX: usize = 1_000;
 
-/// Range of intent creation times to compare, in Unix seconds. It must cover the intents of all orders being
-/// compared, and an intent can be created minutes before its order.
+/// Selects, by creation time in Unix seconds, the payment intents that reconciliation compares with the
+/// orders. The range must cover the intent of every such order. An intent can be created minutes before its
+/// order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReconcilePeriod {
     /// Start of the range, inclusive.
@@ -34,7 +35,7 @@ pub struct LedgerReadError {
     pub reason: String,
 }
 
-/// The ledger of one account.
+/// Reads the ledger of one merchant account.
 #[derive(Clone, Copy)]
 pub(super) struct LedgerReader<'a> {
     pub(super) provider: &'a Provider,

@@ -1,4 +1,5 @@
-//! Reconciles flashsale's orders with the provider's ledger: the intents and refunds that its API lists.
+//! Compares flashsale's orders with the payment provider's ledger (the payment intents and refunds that the
+//! provider's API lists), and reports the differences.
 
 mod check;
 mod compare;

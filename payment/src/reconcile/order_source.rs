@@ -1,4 +1,5 @@
-//! Queries for the current state of reservations, orders and refunds during reconciliation.
+//! Queries for the current state of reservations, orders and refunds. Reconciliation uses them when it
+//! compares flashsale's orders with the payment provider's records.
 
 use engine::types::text::IntentId;
 use engine::{Money, OrderId, ReservationId};
@@ -18,7 +19,8 @@ pub enum ReservationProgress {
 }
 
 /// Source of flashsale's current state. Reconciliation lists the orders before it reads the provider's
-/// intents, so the list may be outdated. Suspected differences are therefore verified against this source.
+/// payment intents, so the list may be outdated. It therefore checks each suspected difference against this
+/// source.
 pub trait OrderSource {
     type Error;
 
@@ -28,8 +30,8 @@ pub trait OrderSource {
         reservation: &str,
     ) -> impl Future<Output = Result<ReservationProgress, Self::Error>> + Send;
 
-    /// Returns the current record of a previously listed order, or `None` if it no longer counts as a sale
-    /// (an order paid through the provider).
+    /// Returns the current record of a previously listed order, or `None` if the order no longer counts as
+    /// paid through the provider.
     fn paid_order(
         &self,
         order: OrderId,
@@ -62,7 +64,7 @@ pub struct PaidOrder {
     pub capture: CaptureState,
     /// Refunded amount, in minor units.
     pub refunded: u64,
-    /// Whether the intent was certainly created within the period being reconciled. For an order early in the
-    /// period, the payment may have started before the period.
+    /// Whether the payment intent is known to have been created within the period being reconciled. An order
+    /// from early in the period may have an intent from before the period.
     pub is_in_period: bool,
 }

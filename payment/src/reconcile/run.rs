@@ -1,4 +1,5 @@
-//! Compares flashsale's paid orders (sales) with each provider account's intents and refunds (its ledger).
+//! Compares the cluster's paid orders with the ledger (payment intents and refunds) of each account at the
+//! payment provider.
 
 use engine::types::text::IntentId;
 
@@ -20,9 +21,11 @@ pub enum ReconcileError<E> {
 
 /// Compares `paid_orders` with the ledgers of all accounts, reading pages of 100 intents sequentially.
 ///
-/// Read `paid_orders` *before* calling this function, so that a sale absent from the ledger is known to be missing.
-/// Extra or mismatched intents are verified against `order_source` and fetched again. Payments in progress, changes
-/// made since `paid_orders` was read, and pending refunds are therefore not reported.
+/// Read `paid_orders` *before* calling this function. Otherwise an order paid after the ledger was read would
+/// look as if its intent were missing.
+///
+/// If an intent has no order or differs from its order, both sides are read again. Payments in progress,
+/// changes made since `paid_orders` was read, and pending refunds are therefore not reported as differences.
 ///
 /// # Errors
 /// Returns [`ReconcileError`] if a provider request still fails after retries, or if `order_source` cannot be
@@ -59,8 +62,8 @@ pub async fn reconcile<S: OrderSource + Sync>(
 /// or show the same difference twice in a row.
 const VERIFY_ROUNDS_MAX: u32 = 5;
 
-/// Verifies a suspected difference by reading both sides again. The first reads happened at different times,
-/// and sales may have continued in between.
+/// Verifies a suspected difference by reading the order and the intent again. The first reads happened at
+/// different times, so the payment may have progressed in between.
 struct DifferenceVerifier<'a, S> {
     ledger: LedgerReader<'a>,
     order_source: &'a S,
@@ -81,8 +84,9 @@ impl<S: OrderSource> DifferenceVerifier<'_, S> {
         }
     }
 
-    /// Queries the local state and then fetches the intent again. This sequence ensures that if the local
-    /// state shows a finished cancellation or refund, the intent shows it too.
+    /// Verifies an intent that has funds but no matching order. Queries the cluster first and fetches the
+    /// intent second, so that any cancellation or refund that the cluster has finished also shows in the
+    /// intent.
     async fn verify_orphan(
         &self,
         orphan: OrphanIntent,
@@ -103,8 +107,8 @@ impl<S: OrderSource> DifferenceVerifier<'_, S> {
         Ok(check::check_orphan(account, reservation, order, &current))
     }
 
-    /// Re-reads the previously `listed_order` sale and its intent until the result is stable. State can change
-    /// between the two reads of one round, so a single round does not prove a difference.
+    /// Re-reads `listed_order` and its intent until the result is stable. State can change between the two
+    /// reads of one round, so a single round does not prove a difference.
     async fn verify_paid_order(
         &self,
         listed_order: &PaidOrder,
@@ -132,8 +136,8 @@ impl<S: OrderSource> DifferenceVerifier<'_, S> {
         Ok(check::check_paid_order(self.ledger.account, &paid_order, &intent, totals))
     }
 
-    /// Returns the refund totals. The intent's refunded amount includes pending refunds, but the local amount
-    /// does not. If the two differ, lists the refunds to find out which are pending.
+    /// Returns the refund totals. The intent's refunded amount includes pending refunds, but the order's
+    /// refunded amount does not. If the two differ, lists the refunds to find out which are pending.
     async fn refund_totals(
         &self,
         paid_order: &PaidOrder,

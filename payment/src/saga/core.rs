@@ -1,8 +1,6 @@
-//! Sans-I/O core of the payment saga. Runs each [`PaymentTask`] (a provider operation that the replicated state
-//! requires) and reports its result to the Raft log.
-//!
-//! A job is one payment attempt, refund or sync (a read of an order's refunds and disputes), across its
-//! successive tasks. A recheck is a task that polls a succeeded refund, because the bank can still return it.
+//! The decision logic of the payment saga, without I/O. A shard's replicated state lists the work that is due
+//! at the payment provider, as [`PaymentTask`]s. This module runs each task and reports its result to the
+//! Raft log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -41,10 +39,10 @@ impl OperationId {
     }
 }
 
-/// Side effect that the core requests from its driver.
+/// A side effect that [`SagaCore`] asks its caller to perform.
 #[derive(Debug)]
 pub enum SagaAction {
-    /// Wait until the rate limiter lets a payment start, given this account and deadline, then call
+    /// Wait until this provider account's rate limiter lets a payment with this deadline start. Then call
     /// [`SagaCore::on_start_permit`].
     AwaitStart(OperationId, AccountName, UnixMillis),
     /// Send this call, prioritized by its deadline, then call [`SagaCore::on_call_outcome`].
@@ -57,8 +55,8 @@ pub enum SagaAction {
     Alarm(Alarm),
 }
 
-/// Saga state for all shards that this node leads. Each shard has its own clock ([`UnixMillis`]), derived from
-/// the timestamps in its Raft log. `now` is always the time of the shard concerned.
+/// Saga state for all shards that this node leads. Each shard has its own clock ([`UnixMillis`]), derived
+/// from the timestamps in its Raft log. `now` is always the time of the shard concerned.
 #[derive(Debug)]
 pub struct SagaCore {
     led_shards: BTreeSet<ShardId>,
@@ -112,7 +110,8 @@ impl SagaCore {
         self.timers.remove(&shard);
     }
 
-    /// Handles the result of a start permit request. If it was not granted, retries after a backoff.
+    /// Handles the rate limiter's decision on whether a payment may start. A refusal is retried after a
+    /// backoff.
     pub fn on_start_permit(&mut self, now: UnixMillis, op_id: OperationId, is_granted: bool) {
         let Some((job, mut entry)) = self.take_entry(op_id) else { return };
         if !is_granted {
@@ -189,12 +188,13 @@ impl SagaCore {
         std::mem::take(&mut self.actions)
     }
 
-    /// Returns the number of tasks, excluding refund rechecks.
+    /// Returns the number of tasks, excluding those that [`SagaCore::recheck_count`] counts.
     pub fn task_count(&self) -> usize {
         self.entries.task_count()
     }
 
-    /// Returns the number of succeeded refunds that are being rechecked.
+    /// Returns the number of rechecks. A recheck is a task that keeps polling a succeeded refund, because the
+    /// refund can still fail at the bank.
     pub fn recheck_count(&self) -> usize {
         self.entries.recheck_count()
     }
@@ -204,7 +204,8 @@ impl SagaCore {
         self.entries.oldest_task(phase)
     }
 
-    /// Replaces all jobs in `range` with those of `tasks`.
+    /// Replaces all tasks whose job id is in `range` with `tasks`. A job id identifies one payment attempt,
+    /// one refund, or the reading of one order's refunds and disputes.
     fn replace_tasks(&mut self, now: UnixMillis, range: RangeInclusive<JobId>, tasks: Vec<PaymentTask>) {
         let tasks: BTreeMap<JobId, PaymentTask> =
             tasks.into_iter().map(|task| (JobId::for_task(range.start().shard, &task), task)).collect();
@@ -234,8 +235,8 @@ impl SagaCore {
         }
     }
 
-    /// Starts a task. A refund recheck first waits for a uniformly random delay, so that a leader change or a
-    /// mass refund does not cause a burst of polls.
+    /// Starts a task. A task that rechecks a succeeded refund first waits for a uniformly random delay, so
+    /// that a leader change or a mass refund does not cause a burst of polls.
     fn start(&mut self, now: UnixMillis, job: JobId, mut entry: TaskEntry) {
         if !entry.is_recheck() {
             return self.advance(now, job, entry);
@@ -294,7 +295,8 @@ impl SagaCore {
                     let op_id = self.next_op_id(job);
                     entry.state = TaskState::Calling { sequence: op_id.sequence, endpoint: call.endpoint };
                     entry.on_call(&call, now);
-                    // Rechecks have the lowest priority.
+                    // Calls are prioritized by deadline, so `NEVER` gives refund rechecks the lowest
+                    // priority.
                     let deadline = if entry.is_recheck() { UnixMillis::NEVER } else { entry.task.deadline };
                     self.actions.push(SagaAction::Call(op_id, Box::new(call), deadline));
                     return self.entries.insert(job, entry);

@@ -1,4 +1,4 @@
-//! Passes the outcome of a provider call to the handler for intents or for refunds. A fetch is a read call.
+//! Passes the outcome of a call to the payment provider to the code that handles that kind of outcome.
 
 use engine::types::saga::PaymentTaskStep;
 

@@ -1,5 +1,5 @@
-//! Handles the outcomes of a payment task's calls on its intent. A fetch is a call that only reads the
-//! intent.
+//! Decides what a payment task does next, after the payment provider has answered a call about the task's
+//! payment intent. A fetch is a call that only reads the intent.
 
 use engine::UnixMillis;
 use engine::types::saga::{PaymentTask, PaymentTaskStep, ProviderResult};
@@ -70,15 +70,15 @@ pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> TaskDe
     }
 }
 
-/// Returns whether `refused` ends a payment attempt for a reason other than the buyer's input.
+/// Returns whether the refusal ends a payment attempt and was not caused by the buyer's input.
 pub(super) fn is_request_failure(task: &PaymentTask, refused: &RefusedRequest) -> bool {
     matches!(task.step, PaymentTaskStep::Create { .. } | PaymentTaskStep::Confirm { .. })
         && refused.error.code_or_kind() != UNEXPECTED_STATE
         && !refused.is_caused_by_buyer()
 }
 
-/// Raises an alarm and fails the attempt. A refused confirmation is verified by a fetch first, because an
-/// earlier confirmation may have succeeded.
+/// Alerts the operator and fails the payment attempt. If the refused call was a confirmation, fetches the
+/// intent before failing, because an earlier confirmation may have succeeded.
 pub(super) fn on_request_failure(handler: &mut OutcomeHandler<'_>, refused: RefusedRequest) -> TaskDecision {
     let code = sanitize::decline_code(refused.error.code_or_kind());
     handler.alarms.push(AlarmCause::RequestFailed(Box::new(refused)));
@@ -153,22 +153,21 @@ fn on_intent_while_authorizing(
     TaskDecision::Report(vec![result])
 }
 
-/// Returns whether an intent without a payment method is unconfirmed rather than declined. An intent that waits
-/// for a confirmation token has no payment method yet.
+/// Returns whether an intent without a payment method is unconfirmed rather than declined. When the buyer
+/// pays with a confirmation token, the intent has no payment method until it is confirmed.
 fn is_unconfirmed(handler: &OutcomeHandler<'_>, intent: &Intent) -> bool {
     let has_failed_request =
         handler.progress.refusal.as_ref().is_some_and(|refusal| refusal.is_request_failure);
     has_failed_request || (handler.task.has_confirmation_token() && intent.last_payment_error.is_none())
 }
 
-/// Returns the result for a captured intent. A capture in the provider's dashboard can be for less than the
-/// total.
+/// Returns the result for a captured intent. The capture may be partial, because the merchant can capture
+/// less than the total in the provider's dashboard.
 fn capture_result(task: &PaymentTask, intent: &Intent) -> ProviderResult {
     let partial = intent.amount_received.filter(|received| (1..task.price.amount).contains(received));
     partial.map_or(ProviderResult::Captured, ProviderResult::PartiallyCaptured)
 }
 
-/// Handles an intent that has not been confirmed.
 fn on_unconfirmed(handler: &mut OutcomeHandler<'_>, is_fetch: bool) -> TaskDecision {
     match (&handler.task.step, &handler.progress.refusal) {
         (PaymentTaskStep::Poll { .. }, _) => TaskDecision::PollLater,
@@ -221,8 +220,8 @@ fn on_intent_while_cancelling(
     }
 }
 
-/// Chooses the failure code to report. In order of preference: a refusal that no retry can change,
-/// `intent_code`, any other refusal, and `fallback`.
+/// Chooses the failure code to report. In order of preference, it is the code of a refusal that no retry can
+/// change, `intent_code`, the code of any other refusal, or `fallback`.
 fn failure_code(handler: &OutcomeHandler<'_>, intent_code: Option<&str>, fallback: &str) -> DeclineCode {
     let refusal =
         handler.progress.refusal.as_ref().filter(|refusal| refusal.is_final || intent_code.is_none());
@@ -244,7 +243,8 @@ fn is_cancel_complete(task: &PaymentTask, intent: &Intent) -> bool {
     is_same_intent && intent.status == IntentStatus::Canceled
 }
 
-/// Returns whether the intent's id, amount and currency match the task, where present.
+/// Returns whether the intent's id, amount and currency match the task. A value that either side lacks is not
+/// compared.
 fn matches_task(task: &PaymentTask, intent: &Intent) -> bool {
     let expected_id = match &task.step {
         PaymentTaskStep::Confirm { intent, .. }

@@ -1,9 +1,9 @@
 //! The payment saga: decides how to run the payment tasks of the shards that this node leads.
 //!
-//! A task is a provider operation that the replicated state requires. A report carries its result back
-//! through the Raft log. [`SagaCore`] makes all decisions from tasks, call outcomes and time, so tests can
-//! drive it without a runtime. The node's saga actor does the I/O: it calls the provider and submits reports
-//! to the Raft log through [`ReportWriter`].
+//! A task is an operation, such as a capture or a refund, that a shard needs the payment provider to perform.
+//! [`SagaCore`] makes every decision but does no I/O, so tests can drive it without a runtime. An actor in
+//! the `node` crate calls the provider, and uses [`ReportWriter`] to write each result to the shard's Raft
+//! log.
 
 mod core;
 mod dispatch;

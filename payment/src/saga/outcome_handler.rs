@@ -1,7 +1,8 @@
-//! Decisions and alarms that result from a provider call, and the handling that intents and refunds share.
+//! Decides what a payment task does after a call to the payment provider, and which alarms to raise. This is
+//! the handling that payment intents and refunds share.
 //!
-//! A fetch reads the current state of the intent or refund. A write is a call that creates or changes an
-//! intent or refund.
+//! A fetch reads the current state of the task's object (its intent or refund). A write is a call that
+//! creates or changes that object.
 
 use std::time::Duration;
 
@@ -87,7 +88,7 @@ impl OutcomeHandler<'_> {
 /// A task's next action after a call.
 #[derive(Debug, PartialEq)]
 pub(super) enum TaskDecision {
-    /// Report these definite results, in order.
+    /// Report these results to the shard, in order.
     Report(Vec<ProviderResult>),
     /// Run the next planned step immediately: a fetch, the next page, or the write.
     Continue,
@@ -112,7 +113,8 @@ pub enum AlarmCause {
     /// An object has a status that this release does not know. It is polled until the status changes.
     #[error("the provider returned the unknown status {0:?}")]
     UnknownStatus(String),
-    /// The account's key or name, or the route to the provider, is misconfigured.
+    /// The provider account's API key or name is wrong, or the network route to the provider is
+    /// misconfigured.
     #[error("the provider cannot be called: {0}; check the account's key and the base URL")]
     Misconfigured(&'static str),
     /// The provider refused a request that normally succeeds.

@@ -1,5 +1,5 @@
-//! Payment phases. They are the label values of the metric that reports the age of pending tasks (provider
-//! operations).
+//! The phases of a payment. They label the metric that reports the age of pending payment provider
+//! operations.
 
 use engine::UnixMillis;
 use engine::types::saga::{PaymentTask, PaymentTaskStep};

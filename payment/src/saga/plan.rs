@@ -1,5 +1,5 @@
-//! Chooses a payment task's next step from its progress and the current time. See [`PaymentTaskStep`] for the kinds
-//! of task.
+//! Chooses the next step of a payment task, such as capturing or refunding a payment at the provider. The
+//! choice depends on the task's progress and the current time.
 
 use engine::UnixMillis;
 use engine::types::saga::{PaymentTask, PaymentTaskStep, ProviderResult};
@@ -11,7 +11,7 @@ use crate::client::ProviderCall;
 
 #[derive(Debug)]
 pub(super) enum NextStep {
-    /// Wait for a permit to start the payment.
+    /// Wait until the rate limiter allows a new payment to start.
     AwaitStart,
     /// Report a result that needs no provider call.
     Report(ProviderResult),
@@ -21,16 +21,16 @@ pub(super) enum NextStep {
     PollLater,
 }
 
-/// Returns the next step. Request bodies of writes depend only on `task`; `progress` selects which request to
-/// send and which idempotency key it uses.
+/// Returns the next step. The body of a POST request depends only on `task`. `progress` selects which request
+/// is sent and which idempotency key it uses.
 pub(super) fn next_step(task: &PaymentTask, progress: &TaskProgress, now: UnixMillis) -> NextStep {
     let (is_overdue, exhausted_keys) = (now >= task.deadline, progress.exhausted_key_count);
     match &task.step {
-        // The engine abandons a payment attempt at its deadline, so starting it now is pointless.
+        // The shard abandons a payment at its deadline, so starting an overdue payment is pointless.
         PaymentTaskStep::Start if is_overdue => NextStep::PollLater,
         PaymentTaskStep::Start => NextStep::AwaitStart,
-        // The idempotency key may have expired. Any intent created under it was never confirmed, so the
-        // payment attempt can be rejected safely.
+        // A retry could create a second intent, because the provider may have forgotten the idempotency key.
+        // Rejecting the payment is safe, because no intent has been confirmed yet.
         PaymentTaskStep::Create { .. } if keys_may_have_expired(task, now) => {
             NextStep::Report(ProviderResult::Rejected(sanitize::decline_code("try_too_old")))
         }

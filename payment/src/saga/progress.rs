@@ -1,7 +1,6 @@
-//! In-memory progress of one payment task. It lasts for one leader term; a new leader rebuilds it from the
+//! In-memory progress of one payment task. A task carries out one step of a payment, such as a capture or a
+//! refund, at the payment provider. The progress lasts for one leader term. A new leader rebuilds it from the
 //! provider's responses.
-//!
-//! A fetch reads the current state of the task's intent or refunds, and may take several requests.
 
 use engine::types::saga::PaymentTask;
 use engine::types::text::DeclineCode;
@@ -9,23 +8,24 @@ use engine::{DurationMillis, UnixMillis};
 
 use crate::client::Refund;
 
-/// Task age after which an idempotency key is not reused without fetching the object first. The provider
-/// keeps keys for 24 hours; the one-hour margin covers clock skew and delayed requests.
+/// The age of a step from which its idempotency keys may have expired at the provider. The provider keeps
+/// keys for 24 hours. The one-hour margin covers clock skew and delayed requests.
 const KEY_REUSE_AGE_MAX: DurationMillis = DurationMillis::from_secs(23 * 3_600);
 
-/// Whether the provider's object must be fetched before the next write.
+/// Whether the task must fetch (read) the payment intent or its refunds from the provider before the next
+/// write. One fetch may take several requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum FetchState {
     /// Fetch only if the idempotency keys may have expired.
     #[default]
     AsNeeded,
-    /// Fetch first, for example to learn the object's state after a refusal or a stored failure.
+    /// Fetch first, for example to learn whether a write took effect after the provider refused it or failed.
     Required,
-    /// The object was just fetched, and the write is still needed.
+    /// A fetch has just finished and showed that the write is still needed.
     Fresh,
     /// List all refunds of the intent next.
     ListRefunds,
-    /// The refunds were listed and some have not failed. Fetch the intent next to learn the captured amount.
+    /// At least one listed refund has not failed. Get the intent next, to learn the captured amount.
     GetIntent,
     /// List the disputes of the intent next.
     ListDisputes,
@@ -38,23 +38,24 @@ pub(super) struct StepRefusal {
     pub(super) code: DeclineCode,
     /// Whether every retry would be refused too.
     pub(super) is_final: bool,
-    /// Whether a payment was refused because of this server's request or the shop's account, rather than the
+    /// Whether the cause is this server's request or the merchant's account at the provider, rather than the
     /// buyer's input.
     pub(super) is_request_failure: bool,
 }
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct TaskProgress {
-    /// Number of this step's idempotency keys to skip, because the provider only replays a failure for them.
+    /// Number of this step's idempotency keys to skip. The provider has stored a failure under each of them,
+    /// and would only replay that failure.
     pub(super) exhausted_key_count: u32,
     /// Number of consecutive failures.
     pub(super) failure_count: u32,
     /// Whether to back off before the next write, even if the fetched state allows it.
     pub(super) must_back_off: bool,
-    /// Number of consecutive polls since the last webhook event.
+    /// Number of times that the task has polled the provider since the provider's last webhook event.
     pub(super) poll_count: u32,
     pub(super) fetch_state: FetchState,
-    /// Most recent refusal, kept until the object has been fetched.
+    /// The provider's most recent refusal. It is kept until the next fetch has finished.
     pub(super) refusal: Option<StepRefusal>,
     /// Refunds of the intent that have been listed so far.
     pub(super) listed_refunds: Vec<Refund>,
@@ -62,13 +63,14 @@ pub(super) struct TaskProgress {
     pub(super) captured_amount: u64,
     /// Whether the intent's charge is disputed, read together with `captured_amount`.
     pub(super) is_disputed: bool,
-    /// When the latest read was requested.
+    /// When the task last sent a read request to the provider.
     pub(super) last_read_at: UnixMillis,
 }
 
 impl TaskProgress {
-    /// Returns whether to fetch the object before writing to it. After 23 hours every write needs a fetch,
-    /// because the provider may have expired the key and would execute a repeated request again.
+    /// Returns whether the task must fetch before its next write. After `KEY_REUSE_AGE_MAX`, every write
+    /// needs a fetch. The provider may have forgotten the idempotency key, and would then execute a retried
+    /// write a second time.
     pub(super) fn must_fetch(&self, task: &PaymentTask, now: UnixMillis) -> bool {
         match self.fetch_state {
             FetchState::Required

@@ -1,5 +1,5 @@
-//! Handles the outcomes of refund calls. A refund is either requested by an operator or a compensation, which
-//! returns funds that were captured without an order.
+//! Handles the outcomes of refund calls to the payment provider. There are two kinds of refund: an operator's
+//! refund, and a compensation, which automatically returns funds that were captured without an order.
 
 use engine::RefundId;
 use engine::types::saga::{PaymentTaskStep, ProviderResult};
@@ -12,7 +12,8 @@ use crate::client::{Intent, IntentStatus, Page, Refund, RefundState};
 
 /// Sanity limit on the number of refunds of one intent.
 const REFUNDS_MAX: usize = 1_000;
-/// The intent was not found. This suggests a wrong API key and says nothing about the refund.
+/// The provider's error code for an unknown intent. It suggests a wrong API key and says nothing about the
+/// refund.
 const RESOURCE_MISSING: &str = "resource_missing";
 const ALREADY_REFUNDED: &str = "charge_already_refunded";
 /// flashsale's own failure code: a compensating refund succeeded, but the intent's refunds still add up to
@@ -57,7 +58,7 @@ fn on_partial_refund(handler: &mut OutcomeHandler<'_>, is_recorded: bool, refund
     }
 }
 
-/// Reports this refund's status as the task's result; no other refund needs checking.
+/// Reports the status of `refund` as the task's result, without checking the intent's other refunds.
 fn report_refund(handler: &mut OutcomeHandler<'_>, kind: &RefundKind, refund: &Refund) -> TaskDecision {
     if let RefundState::Unknown(status) = &refund.status {
         handler.alarms.push(AlarmCause::UnknownStatus(status.clone()));
@@ -140,8 +141,9 @@ fn check_compensation(handler: &mut OutcomeHandler<'_>, is_recorded: bool) -> Ta
     on_incomplete_compensation(handler, is_recorded)
 }
 
-/// Handles the intent of a compensation: checks whether the refunds that have not failed cover the captured
-/// amount. That may be less than the price after a partial capture in the provider's dashboard.
+/// Checks whether a compensation is complete: the refunds that have not failed must cover the amount that
+/// `intent` captured. That amount may be less than the price after a partial capture in the provider's
+/// dashboard.
 pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> TaskDecision {
     let is_recorded = match (refund_kind(handler), &handler.task.step) {
         (
@@ -196,8 +198,8 @@ fn find_operator_refund(handler: &mut OutcomeHandler<'_>, id: RefundId) -> TaskD
     TaskDecision::Report(vec![ProviderResult::RefundFailed(id, refusal.code)])
 }
 
-/// Returns what is left to refund, if the operator asked for the remainder and the listed refunds leave less
-/// than the task's amount.
+/// Returns the amount that is left to refund, if the operator asked to refund everything that remains and the
+/// provider has less left than the task's amount.
 fn reduced_amount(handler: &OutcomeHandler<'_>) -> Option<u64> {
     let PaymentTaskStep::Refund { amount, remainder_of: Some(captured), .. } = handler.task.step else {
         return None;

@@ -1,4 +1,5 @@
-//! Interface through which the payment saga writes reports (the results of its tasks) to the replicated log.
+//! Interface through which the payment saga writes reports to a shard's Raft log. A report is the result of
+//! one payment task, such as a call to the payment provider.
 
 use std::future::Future;
 
@@ -8,14 +9,14 @@ use engine::types::saga::PaymentTaskReport;
 /// Result of applying a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReportStatus {
-    /// The report matched the state and was applied.
+    /// The report matched the payment's current state and was applied.
     Accepted,
-    /// The state had already changed, so the report was ignored.
+    /// The payment's state had already changed, so the report was ignored.
     Stale,
 }
 
-/// The error for a report that is not known to be in the log. The saga retries the report for as long as its
-/// task exists.
+/// The error for a report that is not known to be in the log. The saga retries the write for as long as the
+/// payment task exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReportError {
     /// The report is not in the log: this node does not lead the shard or cannot accept proposals now.
@@ -25,11 +26,9 @@ pub enum ReportError {
     Unknown,
 }
 
-/// The saga's interface for writing to a shard's Raft log. It is unrelated to the journal files that store a
-/// shard's events.
 pub trait ReportWriter: Send + Sync + 'static {
-    /// Checks `report` against the shard's state and commits it if it matches. Returns once it is applied on
-    /// this node. Follow-up work arrives separately as task updates.
+    /// Checks `report` against the shard's state and commits it if it matches. Returns once the report is
+    /// applied on this node. The saga is notified separately of any payment tasks that the report creates.
     fn write_report(
         &self,
         shard: ShardId,

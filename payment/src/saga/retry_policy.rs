@@ -1,5 +1,5 @@
-//! Retry and polling intervals: exponential backoff with jitter, so that tasks that failed together do not
-//! retry together.
+//! Retry and polling intervals for calls to the payment provider. They use exponential backoff with jitter,
+//! so that tasks that failed together do not retry together.
 
 use std::time::Duration;
 
@@ -17,13 +17,13 @@ pub struct RetryPolicy {
     pub authorize_backoff_max: DurationMillis,
     /// Maximum backoff for captures, cancellations and refunds.
     pub settlement_backoff_max: DurationMillis,
-    /// Initial interval between polls of an object in progress. Doubles with each poll.
+    /// Initial interval between polls of a pending payment intent or refund. Doubles with each poll.
     pub initial_poll_interval: DurationMillis,
     /// Maximum interval between polls of an intent. Webhook events trigger earlier polls.
     pub intent_poll_interval_max: DurationMillis,
     /// Maximum interval between polls of a refund, which may be pending for days.
     pub refund_poll_interval_max: DurationMillis,
-    /// Interval between polls of a succeeded refund.
+    /// Interval between polls of a succeeded refund, which the buyer's bank can still reject.
     pub refund_recheck_interval: DurationMillis,
     /// Time that a buyer has to authorize a payment. It has no jitter.
     pub payment_window: DurationMillis,
@@ -59,14 +59,15 @@ impl RetryPolicy {
     /// Returns the backoff after `failures` consecutive failures, counted from 1.
     pub(super) fn backoff(&self, task: &PaymentTask, failures: u32) -> DurationMillis {
         let cap = match task.step {
-            // No buyer is waiting: a webhook event arrived for a finished payment.
+            // A poll without a deadline follows a webhook event for a finished payment, so no buyer is
+            // waiting.
             PaymentTaskStep::Poll { .. } if task.deadline == UnixMillis::NEVER => self.settlement_backoff_max,
             PaymentTaskStep::Start
             | PaymentTaskStep::Create { .. }
             | PaymentTaskStep::Confirm { .. }
             | PaymentTaskStep::Poll { .. } => self.authorize_backoff_max,
-            // A succeeded refund is polled for 30 days, in case the bank returns it. If the account is closed
-            // during that time, every call fails, so retry less often.
+            // A succeeded refund is polled for 30 days, in case the bank rejects it. If the merchant closes
+            // its provider account during that time, every call fails, so retry less often.
             PaymentTaskStep::Recheck { .. } => self.refund_poll_interval_max,
             _ => self.settlement_backoff_max,
         };

@@ -1,4 +1,4 @@
-//! Converts arbitrary provider strings to values that can be stored in the Raft log.
+//! Converts arbitrary strings from the payment provider to values that can be stored in the Raft log.
 
 use engine::types::text::{DeclineCode, NextAction};
 use serde_json::{Value, json};
@@ -9,17 +9,17 @@ const CODE_LENGTH_MAX: usize = 64;
 /// Action type that only the provider's SDK can perform, in the buyer's browser.
 const SDK_ACTION_TYPE: &str = "use_stripe_sdk";
 
-/// Converts a provider error code, dropping invalid characters and truncating it.
+/// Converts a provider error code. Drops invalid characters and truncates the code.
 pub(super) fn decline_code(raw: &str) -> DeclineCode {
     let sanitized: String = raw.chars().filter(char::is_ascii_graphic).take(CODE_LENGTH_MAX).collect();
     DeclineCode::new(&sanitized)
         .unwrap_or_else(|_| DeclineCode::new("unknown").expect("the fallback code is valid"))
 }
 
-/// Returns the intent's `next_action` for the buyer.
+/// Returns the payment intent's `next_action` for the buyer.
 ///
-/// SDK actions also get the client secret, which the SDK needs to retrieve the intent. An action that is too
-/// long to store is reduced to its type and, for an SDK action, the client secret. With the secret, the
+/// For an SDK action, adds the client secret, which the SDK needs to retrieve the intent. An action that is
+/// too long to store is reduced to its type and, for an SDK action, the client secret. With the secret, the
 /// buyer's page can fetch the rest from the provider.
 pub(super) fn next_action(intent: &Intent) -> Option<NextAction> {
     let action = intent.next_action.as_ref()?.expose();

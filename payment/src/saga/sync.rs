@@ -1,5 +1,5 @@
-//! Reads an order's payment from the provider, to find refunds and disputes that were made outside flashsale.
-//! The calls are, in order: get the intent, list its refunds, and list its disputes.
+//! Reads an order's payment from the payment provider, to find refunds and disputes that were made outside
+//! this server. It gets the payment intent, then lists the intent's refunds, and finally its disputes.
 
 use engine::saga::{ObservedPayment, ObservedRefund, PaymentTaskStep, ProviderResult};
 use engine::view::{self, RefundStatus};
@@ -22,7 +22,8 @@ pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> Ta
     TaskDecision::Continue
 }
 
-/// Handles the list of disputes, which is the last of the three reads, and reports everything that was read.
+/// Handles the list of disputes, which is the last of the three reads. Reports the captured amount, refunds
+/// and disputes to the order's shard.
 pub(super) fn on_disputes(handler: &mut OutcomeHandler<'_>, disputes: &[Dispute]) -> TaskDecision {
     let refunds = handler.progress.listed_refunds.iter().rev().map(observed_refund).collect();
     let disputes = disputes.iter().rev().map(observed_dispute).collect();
@@ -41,9 +42,9 @@ pub(super) fn on_disputes(handler: &mut OutcomeHandler<'_>, disputes: &[Dispute]
     TaskDecision::Report(vec![ProviderResult::Synced(Box::new(payment))])
 }
 
-/// Handles an API key that lacks the permission to list disputes. Refunds must still be recorded, or the shop
-/// would ship a refunded order. So the payment is reported without disputes, unless its charge is disputed.
-/// In that case the task retries until the key has the permission.
+/// Handles an API key that lacks the permission to list disputes. Refunds must still be recorded, or the
+/// merchant would ship a refunded order. If the charge is not disputed, the payment is therefore reported
+/// with no disputes. If it is disputed, the reads are retried until the key has the permission.
 pub(super) fn on_disputes_forbidden(handler: &mut OutcomeHandler<'_>) -> TaskDecision {
     handler.alarms.push(AlarmCause::Misconfigured("the key may not read disputes"));
     if handler.progress.is_disputed {

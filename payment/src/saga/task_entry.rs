@@ -1,8 +1,8 @@
-//! A payment task (a provider operation to run) and its execution state. A report submits a result of the
-//! task to the shard's Raft log.
+//! Tracks the execution of one payment task (an operation to run at the payment provider). The task's results
+//! are reported to its shard through the Raft log.
 //!
-//! A fetch reads the current state of the task's intent or refund from the provider. Webhook events are
-//! numbered in order of arrival. A fetch covers an event if it started after the event arrived.
+//! A webhook event from the provider makes the task fetch (read) the current state of its payment intent or
+//! refund. A fetch covers the events that arrived before it started.
 
 use std::collections::VecDeque;
 
@@ -17,13 +17,13 @@ use crate::client::{Endpoint, ProviderCall};
 /// What a task is currently waiting for. `sequence` identifies the operation, to detect stale results.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum TaskState {
-    /// A timer that expires at this time.
+    /// The task sleeps until this time.
     Waiting(UnixMillis),
-    /// A permit to start the payment.
+    /// The task waits for permission to start the payment.
     AwaitingStart { sequence: u64 },
-    /// A provider call.
+    /// The task waits for the response to a provider call.
     Calling { sequence: u64, endpoint: Endpoint },
-    /// The result of reporting the first entry of `pending_results`.
+    /// The task waits for the shard to apply the report of the first entry in `pending_results`.
     Reporting { sequence: u64 },
 }
 
@@ -36,16 +36,17 @@ pub(super) struct TaskEntry {
     pub(super) state: TaskState,
     /// Results that have yet to be reported, in order.
     pub(super) pending_results: VecDeque<ProviderResult>,
-    /// Last result reported for this payment attempt or refund, ignoring "unchanged" results.
+    /// The last result reported for this payment attempt or refund, other than `Unchanged` or
+    /// `RefundUnchanged`.
     pub(super) last_reported: Option<ProviderResult>,
-    /// Cause of the last alarm raised.
+    /// Why the task last raised an alarm for an operator.
     pub(super) last_alarm: Option<AlarmCause>,
-    /// Webhook event numbers, 0 for none:
-    /// - `last_received_event`: the latest event received.
-    /// - `last_fetched_event`: the latest event covered by the current fetch.
-    /// - `last_handled_event`: the latest event covered by an accepted report.
+    /// The number of the latest webhook event received. Events are numbered in order of arrival; 0 means
+    /// none.
     last_received_event: u64,
+    /// The number of the latest event that the current fetch covers.
     last_fetched_event: u64,
+    /// The number of the latest event whose fetch result the shard has accepted.
     last_handled_event: u64,
 }
 
@@ -69,8 +70,8 @@ impl TaskEntry {
         }
     }
 
-    /// Replaces the task with a newer version of the same work. Returns whether it carries a new webhook
-    /// event.
+    /// Replaces the task with a newer copy, for which [`TaskEntry::is_same_work`] holds. Returns whether the
+    /// copy carries a new webhook event.
     pub(super) fn update(&mut self, task: PaymentTask) -> bool {
         let latest_event = task.pending_event.unwrap_or(0);
         let is_new = latest_event > self.last_received_event;
@@ -79,9 +80,9 @@ impl TaskEntry {
         is_new
     }
 
-    /// Notes that `call` is being sent. The first read of a fetch determines which webhook events the fetch
-    /// covers. A write covers no events, because the provider may replay an old response for its idempotency
-    /// key.
+    /// Notes that `call` is being sent. A fetch can take several reads, and the first determines which
+    /// webhook events it covers. A write (a call with an idempotency key) covers no events, because the
+    /// provider may replay an old response for that key.
     pub(super) fn on_call(&mut self, call: &ProviderCall, now: UnixMillis) {
         if call.idempotency_key().is_none() {
             self.progress.last_read_at = now;
@@ -121,7 +122,8 @@ impl TaskEntry {
         }
     }
 
-    /// Returns whether `task` describes the same work, in which case the current operation continues.
+    /// Returns whether `task` has the same payment attempt, account, price and step as the current task. If
+    /// so, the operation in progress can continue.
     pub(super) fn is_same_work(&self, task: &PaymentTask) -> bool {
         let identity = |task: &PaymentTask| (task.attempt, task.account.clone(), task.price);
         identity(&self.task) == identity(task) && self.task.step == task.step
@@ -136,7 +138,7 @@ impl TaskEntry {
         (is_authorizing && is_unchecked && self.pending_results.is_empty()).then_some(self.task.deadline)
     }
 
-    /// Returns whether the task only polls a succeeded refund, in case the bank returns it.
+    /// Returns whether the task only polls a succeeded refund, which the buyer's bank can still reject.
     pub(super) fn is_recheck(&self) -> bool {
         matches!(self.task.step, PaymentTaskStep::Recheck { .. })
     }
@@ -144,8 +146,8 @@ impl TaskEntry {
     /// Queues `results` for reporting. A polling task omits an in-progress status if its last report had the
     /// same status.
     ///
-    /// Only a report marks a webhook event as handled. So if the fetch covers an unhandled event and there is
-    /// nothing else to report, queues an "unchanged" result.
+    /// Only a report marks a webhook event as handled. If the fetch covers an unhandled event and there is
+    /// nothing else to report, this method therefore queues `Unchanged` or `RefundUnchanged`.
     pub(super) fn queue_results(&mut self, results: Vec<ProviderResult>) {
         let is_poll = matches!(self.task.step, PaymentTaskStep::Poll { .. });
         let is_repeat = |result: &ProviderResult| {

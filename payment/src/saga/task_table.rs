@@ -1,5 +1,4 @@
-//! Table of the payment tasks (provider operations) that this node runs. Rechecks, which only poll a
-//! succeeded refund in case the bank returns it, are counted separately.
+//! The table of the payment tasks (operations at the payment provider) that this node runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -10,9 +9,8 @@ use engine::{OrderId, RefundId, ReservationId, ShardId, UnixMillis};
 use super::phase::PaymentPhase;
 use super::task_entry::TaskEntry;
 
-/// Identifies a job across its successive tasks. A job is a payment attempt, a refund, or a sync (a read of
-/// an order's refunds and disputes from the provider). A reservation can have several jobs at once: a
-/// declined attempt is cancelled while the next attempt runs.
+/// Identifies a job, which runs as a series of tasks. A reservation can have several jobs at once. For
+/// example, a declined payment attempt is cancelled while the next attempt runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct JobId {
     pub(super) shard: ShardId,
@@ -23,6 +21,7 @@ pub(super) struct JobId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum JobKind {
     Attempt(u8),
+    /// A read of the order's refunds and disputes from the provider.
     Sync(OrderId),
     Refund(RefundId),
 }
@@ -49,11 +48,12 @@ impl JobId {
     }
 }
 
-/// Task entries by job, with a count of refund rechecks and an index by phase and age.
+/// The tasks by job, with an index by phase and age.
 #[derive(Debug, Default)]
 pub(super) struct TaskTable {
     by_job: BTreeMap<JobId, TaskEntry>,
     by_age: BTreeSet<(PaymentPhase, UnixMillis, JobId)>,
+    /// The number of tasks that only poll a succeeded refund, in case the buyer's bank rejects it later.
     recheck_count: usize,
 }
 
@@ -101,7 +101,7 @@ impl TaskTable {
 
 fn age_key(job: JobId, entry: &TaskEntry) -> Option<(PaymentPhase, UnixMillis, JobId)> {
     let phase = PaymentPhase::for_task(&entry.task)?;
-    // The replicated state does not record when a sync was requested.
+    // A `Sync` task has no replicated start time, so its age counts from when this node received it.
     let started_at = if phase == PaymentPhase::Sync { entry.received_at } else { entry.task.step_started_at };
     Some((phase, started_at, job))
 }

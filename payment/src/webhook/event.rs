@@ -1,4 +1,4 @@
-//! Webhook events and their lenient parser, which ignores missing or invalid optional fields.
+//! The payment provider's webhook events. The parser ignores missing or invalid optional fields.
 
 use engine::types::text::{AccountName, IntentId, ProviderEventId, ProviderRefundId};
 use engine::{RefundId, ReservationId};
@@ -6,19 +6,21 @@ use serde_json::Value;
 
 use crate::client::Event;
 
-/// An event that is known to come from the provider, reduced to the ids of the objects to fetch.
+/// An event that is known to come from the provider. It keeps only the ids of the affected objects, whose
+/// current state is then fetched from the provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifiedEvent {
     /// Event id, for deduplication. The provider resends an event until it gets a success response.
     pub id: ProviderEventId,
-    /// Account whose secret signed the event, if the secret belongs to one account.
+    /// The provider account whose webhook secret signed the event. `None` if the secret is not specific to
+    /// one account.
     pub account: Option<AccountName>,
     pub intent: Option<IntentId>,
     /// The provider's id of the refund that the event refers to.
     pub refund: Option<ProviderRefundId>,
-    /// flashsale's id of a refund that an operator requested, from the object's metadata.
+    /// This server's id of a refund that an operator requested, from the Stripe object's metadata.
     pub operator_refund: Option<RefundId>,
-    /// Reservation id, from the object's metadata.
+    /// Reservation id, from the Stripe object's metadata.
     pub reservation: Option<ReservationId>,
     pub kind: ProviderEventKind,
 }
@@ -31,7 +33,7 @@ pub enum ProviderEventKind {
     Refund,
     /// A buyer disputed a charge with their bank.
     Dispute,
-    /// Any event that does not concern the saga.
+    /// Any event that payment processing ignores.
     Other,
 }
 
@@ -41,7 +43,7 @@ pub(super) fn parse_event(body: &[u8]) -> Option<VerifiedEvent> {
 }
 
 impl VerifiedEvent {
-    /// Converts an event that was read from the event list of `account`. Returns `None` if it has no valid id.
+    /// Converts an event that `GET /v1/events` returned for `account`. Returns `None` if it has no valid id.
     pub fn from_listed_event(account: &AccountName, event: &Event) -> Option<VerifiedEvent> {
         Some(VerifiedEvent { account: Some(account.clone()), ..extract_ids(event)? })
     }

@@ -1,7 +1,7 @@
-//! Verifies and parses the provider's webhook events.
+//! Verifies and parses the payment provider's webhook events.
 //!
-//! An event is only a hint: it may be duplicated, reordered or days late. The saga responds by fetching the
-//! object, which is the source of truth.
+//! An event is only a hint: it may be duplicated, reordered or days late. The payment workflow therefore
+//! fetches the current state of the object that the event names from the provider.
 
 mod event;
 mod signature;

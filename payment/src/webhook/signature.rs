@@ -1,5 +1,5 @@
-//! The `Stripe-Signature` header: `t=…,v1=…`. It has several `v1` entries during secret rotation. Other
-//! schemes are ignored.
+//! Parses and verifies the `Stripe-Signature` header: `t=…,v1=…`. The header has several `v1` entries during
+//! secret rotation. Signature schemes other than `v1` are ignored.
 
 use hmac::{Hmac, Mac};
 use sha2::Sha256;

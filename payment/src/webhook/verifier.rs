@@ -6,8 +6,8 @@ use crate::config::WebhookSecret;
 
 /// Maximum size of an event body, in bytes. The HTTP layer should stop reading at this limit.
 pub const EVENT_BYTES_MAX: usize = 256 << 10;
-/// Maximum difference between an event's timestamp and the local clock. The provider signs each redelivery
-/// again.
+/// Maximum difference between the signature's timestamp and the local clock. Late redeliveries still pass,
+/// because the payment provider signs each one with a new timestamp.
 const TIMESTAMP_TOLERANCE_SECS: u64 = 300;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

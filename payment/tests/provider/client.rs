@@ -1,4 +1,4 @@
-//! Client tests: request format and response classification.
+//! Tests how the payment provider's HTTP client formats requests and classifies responses.
 
 use std::time::Duration;
 

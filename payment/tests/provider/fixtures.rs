@@ -1,4 +1,4 @@
-//! Test configuration, tasks and provider responses.
+//! Sample configurations, payment tasks and provider responses for the payment provider tests.
 
 use std::sync::Arc;
 use std::time::Duration;

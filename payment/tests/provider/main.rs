@@ -1,4 +1,5 @@
-//! Tests of the client and reconciliation against a scripted HTTP server on loopback.
+//! Tests of the payment provider client, and of reconciling orders with the provider's payments. A scripted
+//! HTTP server on loopback plays the provider.
 
 mod client;
 mod fixtures;

@@ -1,4 +1,5 @@
-//! Reconciliation tests: pagination, retries and orphan intents (intents that have funds but no order).
+//! Tests reconciliation, which compares orders with Stripe's payment intents. Covers pagination, retries and
+//! orphan intents (intents that have funds but no order).
 
 use std::time::Duration;
 
@@ -64,7 +65,8 @@ fn intent_page(ids: &[u64], has_more: bool) -> MockResponse {
     list_response(&ids.iter().map(|n| intent_json(*n)).collect::<Vec<_>>().join(","), has_more)
 }
 
-/// Reconciles `sales` against the scripted responses. Also returns the requests that were made.
+/// Reconciles `sales` against a mock provider that replies with `responses`. Also returns the requests that
+/// the mock received.
 pub(crate) async fn reconcile_against_mock<S: OrderSource + Sync>(
     sales: &[PaidOrder],
     orders: S,

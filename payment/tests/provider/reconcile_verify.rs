@@ -1,4 +1,5 @@
-//! Tests that reconciliation re-reads a mismatched order and intent before it reports a difference.
+//! Reconciliation compares orders with the provider's payment intents. These tests check that it reads a
+//! mismatched order and intent again before it reports a difference.
 
 use engine::OrderId;
 use payment::reconcile::{CaptureState, Difference, OrderSource, PaidOrder, ReservationProgress};
@@ -10,9 +11,10 @@ fn sale_record(capture: CaptureState, refunded: u64) -> PaidOrder {
     PaidOrder { capture, refunded, ..reconcile::captured_sale(1) }
 }
 
-/// Current local state: the order, and whether the refund with id "ours" is pending.
+/// What reconciliation finds when it reads the order again.
 struct CurrentOrders {
     sale: PaidOrder,
+    /// Whether the refund with id "ours" is pending.
     refund_pending: bool,
 }
 
@@ -48,8 +50,8 @@ fn refund_json(status: &str, metadata: &str) -> String {
     format!(r#"{{"id": "re_1", "status": "{status}", "amount": 100, "metadata": {metadata}}}"#)
 }
 
-/// Reconciles the `listed` order against the scripted responses. Returns the differences and the number of
-/// requests.
+/// Reconciles the order `listed` against a mock provider that sends `responses`. Returns the differences and
+/// the number of requests that the provider received.
 async fn run_reconcile(
     listed: PaidOrder,
     current: CurrentOrders,
@@ -62,7 +64,7 @@ async fn run_reconcile(
 #[tokio::test]
 async fn change_since_listing_is_no_difference() {
     for (listed, current, intent_json) in [
-        // A refund succeeded, or a capture failed.
+        // After the order was listed, a refund succeeded (first case) or the capture failed (second case).
         (
             sale_record(CaptureState::Captured, 0),
             sale_record(CaptureState::Captured, 100),

@@ -1,10 +1,10 @@
-//! Memory limits of cgroups, versions 1 and 2.
+//! Reads the memory limits of cgroups, versions 1 and 2.
 
 use std::fs;
 use std::path::Path;
 
-/// Returns the lowest memory limit of the cgroups and their ancestors. `cgroups` has the format of
-/// `/proc/self/cgroup`.
+/// Returns the lowest memory limit of the listed cgroups and their ancestors. `cgroups` has the format of
+/// `/proc/self/cgroup`, and `root` is where the cgroup file system is mounted.
 pub(super) fn memory_limit(cgroups: &str, root: &Path) -> Option<u64> {
     let line_limit = |line: &str| {
         let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
@@ -15,7 +15,8 @@ pub(super) fn memory_limit(cgroups: &str, root: &Path) -> Option<u64> {
         };
         let directories = Path::new(group).ancestors().map(|group| root.join(controllers).join(group));
         let files = directories.flat_map(|directory| names.iter().map(move |name| directory.join(name)));
-        // An unlimited cgroup contains "max", which does not parse.
+        // The limit file of an unlimited cgroup contains "max", which does not parse and is therefore
+        // skipped.
         files.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse::<u64>().ok()).min()
     };
     cgroups.lines().filter_map(line_limit).min()

@@ -1,4 +1,4 @@
-//! The implementation for Linux.
+//! Implements [`Platform`] for Linux.
 //!
 //! It avoids system-wide files such as `/proc/meminfo` and `/proc/stat`, which a sandboxed service may not be
 //! able to read.
@@ -63,7 +63,7 @@ impl Platform for Linux {
         Some(limit.map_or(physical, |limit| limit.min(physical)))
     }
 
-    /// Excludes pages of mapped files, because the kernel can reclaim them.
+    /// Returns the resident memory without the pages of mapped files, because the kernel can reclaim those.
     fn memory_used(&self) -> io::Result<u64> {
         let pages = Process::myself().and_then(|process| process.statm()).map_err(io::Error::other)?;
         Ok(pages.resident.saturating_sub(pages.shared) * procfs::page_size())
@@ -81,13 +81,14 @@ impl Platform for Linux {
         read_usage().map_err(io::Error::other)
     }
 
-    /// Uses the original path and arguments. This preserves the process name, and the dynamic loader if it
-    /// was invoked explicitly.
+    /// Returns a command that runs this program again with its original path and arguments. This preserves
+    /// the process name. If the program was started through an explicit dynamic loader, it uses that loader
+    /// again.
     fn reexec_command(&self) -> io::Result<Command> {
         let cmdline = fs::read("/proc/self/cmdline")?;
         let mut args =
             cmdline.strip_suffix(&[0]).unwrap_or(&cmdline).split(|&byte| byte == 0).map(OsStr::from_bytes);
-        // A bare name would be resolved through `PATH`.
+        // Prefix a relative path with "./", because a bare name would be resolved through `PATH`.
         let program = Path::new(".").join(OsStr::from_bytes(rustix::param::linux_execfn().to_bytes()));
         let mut command = Command::new(program);
         command.arg0(args.next().unwrap_or_default()).args(args);

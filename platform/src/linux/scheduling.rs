@@ -9,17 +9,17 @@ use thread_priority::{
 const DEFAULT_POLICY: ThreadSchedulePolicy = ThreadSchedulePolicy::Normal(NormalThreadSchedulePolicy::Other);
 const BATCH_POLICY: ThreadSchedulePolicy = ThreadSchedulePolicy::Normal(NormalThreadSchedulePolicy::Batch);
 
-/// Switches the current thread, and the threads and processes that it spawns, to `SCHED_BATCH`
-/// (docs/performance.md).
+/// Switches the current thread to `SCHED_BATCH`. Threads and processes that it spawns later inherit the
+/// policy. If the user has already chosen a non-default policy, that policy is kept.
 ///
-/// A woken thread then waits for the running thread to block or use up its time slice, instead of preempting
-/// it. This has no effect while a CPU is idle. A non-default policy chosen by the user is kept.
+/// Under `SCHED_BATCH`, a woken thread does not preempt the running thread. It waits until that thread blocks
+/// or uses up its time slice. This makes no difference while a CPU is idle. See docs/performance.md.
 pub(super) fn use_batch_policy() -> Result<(), Error> {
     if thread_schedule_policy()? != DEFAULT_POLICY {
         return Ok(());
     }
-    // `thread_priority` also sets the nice value, from its own priority scale. Find the priority that leaves
-    // the nice value unchanged.
+    // When the `thread_priority` crate sets a policy, it also sets the nice value, which it derives from a
+    // priority on its own scale. Find the priority that leaves the nice value unchanged.
     let niceness = getpriority_process(None).map_err(|error| Error::OS(error.raw_os_error()))?;
     let values = (0..100_u8).filter_map(|value| ThreadPriorityValue::try_from(value).ok());
     let keeps_niceness =

@@ -1,7 +1,7 @@
 //! Direct I/O (`O_DIRECT`) for writes of whole blocks.
 //!
-//! A node rarely reads back its log or snapshots, and a buffered snapshot write would evict everything else
-//! from the page cache (ADR 2).
+//! Direct writes bypass the page cache. A node rarely reads back its Raft log or snapshots, so caching them
+//! gains little, and a buffered snapshot write would evict everything else from the cache.
 
 use std::cell::RefCell;
 use std::path::Path;
@@ -80,7 +80,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("create temp dir");
         let path = dir.path().join("file");
         fs::write(&path, []).expect("create file");
-        // Not every platform and file system supports direct I/O.
+        // Skip the test if the platform or file system does not support direct I/O.
         let Some(direct) = DirectFile::open(&path) else { return };
         let bytes: Vec<u8> = (0..=250).cycle().take(WRITE_BYTES_MAX + 3 * BLOCK_BYTES).collect();
         for (offset, source_offset, expected_len) in [

@@ -1,4 +1,4 @@
-//! File system abstraction for the log, the snapshot store and the data directory.
+//! File system abstraction for the Raft log, snapshots and the other files in a node's data directory.
 //!
 //! [`RealDisk`] uses the operating system. [`SimDisk`] is an in-memory disk that injects faults and can lose
 //! or tear unsynced writes in a simulated crash.
@@ -95,7 +95,8 @@ pub trait File: Send + Sync {
     /// Evicts the file's synced pages from the page cache, on a best-effort basis, so that later reads go to
     /// the device and are slower.
     ///
-    /// After a failed sync, the page cache may hold data that never reached the device.
+    /// Use it to read what is really stored: after a failed sync, the cache may hold data that the device
+    /// lacks.
     fn drop_cache(&self) -> io::Result<()>;
 
     fn len(&self) -> io::Result<u64>;

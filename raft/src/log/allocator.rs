@@ -1,4 +1,5 @@
-//! Creates the write-ahead log's segment files, by zero-filling or recycling, and removes freed segments.
+//! Creates and removes the write-ahead log's segment files. A new segment is either a zero-filled file or the
+//! reused file of a freed segment.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,12 +17,13 @@ const TEMP_NAME: &str = "unfinished";
 /// File name of a freed segment kept for reuse. There is at most one.
 const SPARE_NAME: &str = "spare";
 
-/// Size of each write of zeros while the throttle is bypassed.
+/// Size of each write of zeros while I/O throttling is off.
 const UNTHROTTLED_WRITE_BYTES: u32 = 256 << 10;
 /// Number of bytes zero-filled between syncs.
 const SYNC_EVERY_BYTES: u32 = 4 << 20;
 
-/// Creates and removes segment files. Its methods block, at worst for a throttled write of a whole segment.
+/// Creates and removes segment files. Its methods block the thread, at worst for as long as it takes to write
+/// a whole segment with I/O throttling.
 pub(super) struct SegmentAllocator {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
@@ -67,7 +69,8 @@ impl SegmentAllocator {
         &self.dir
     }
 
-    /// Returns the handle that disables throttling while the next segment is needed urgently.
+    /// Returns a handle with which the caller can turn off I/O throttling when it needs the next segment
+    /// urgently.
     pub(super) fn throttle_bypass(&self) -> &ThrottleBypass {
         &self.throttle_bypass
     }
@@ -80,8 +83,9 @@ impl SegmentAllocator {
             || !matches!(self.disk.available_space(&self.dir), Ok(Some(available)) if available < self.segment_bytes.into())
     }
 
-    /// Allocates the whole next segment, so that log writes only overwrite existing blocks. Then records its
-    /// number in the high-water mark file, so that recovery notices if the segment goes missing.
+    /// Allocates all disk blocks of the next segment, so that log writes only overwrite existing blocks. Then
+    /// records the segment's number in the high-water mark file, so that recovery notices if the segment goes
+    /// missing.
     pub(super) fn allocate(&mut self) -> Result<Segment, Error> {
         let segment = match self.unrecorded_segment.take() {
             Some(segment) => segment,
@@ -147,7 +151,7 @@ impl SegmentAllocator {
     /// Removes a segment that the log no longer needs, keeping its file as the spare if possible.
     ///
     /// Segments must be freed in ascending order. The directory is synced after each removal so that a crash
-    /// cannot leave a gap.
+    /// cannot leave a gap in the segment numbers.
     pub(super) fn free(&mut self, segment: Arc<Segment>) -> Result<(), Error> {
         let path = segment.path.clone();
         // Do not recycle a segment that a reader still holds.
@@ -166,8 +170,9 @@ impl SegmentAllocator {
     }
 }
 
-/// Returns the size of the next write. Each write ends on a multiple of the chunk size, so that `written`
-/// still lands on every multiple of `SYNC_EVERY_BYTES` when the chunk size changes.
+/// Returns the size of the next write. The chunk size changes when throttling is turned on or off. Each write
+/// ends on a multiple of the current chunk size, so that `written` never skips a multiple of
+/// `SYNC_EVERY_BYTES`.
 fn next_write_len(written: u32, is_throttled: bool) -> u32 {
     let chunk_len = if is_throttled { WRITE_CHUNK_BYTES } else { UNTHROTTLED_WRITE_BYTES };
     chunk_len - written % chunk_len

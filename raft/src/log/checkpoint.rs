@@ -16,7 +16,7 @@ pub(super) struct Checkpoint {
     purged: Option<wire_types::LogId>,
     first_index: u64,
     next_index: u64,
-    /// The first log id of each run of entries from the same leader.
+    /// The first log id of each sequence of consecutive entries from the same leader.
     leader_run_starts: Vec<wire_types::LogId>,
 }
 

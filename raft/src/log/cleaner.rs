@@ -1,5 +1,6 @@
-//! Segment cleaning, which stops an idle shard from keeping the oldest write-ahead log segment in use. It
-//! copies that segment's live entries (those not purged or truncated) into the next frame (batch of records).
+//! Segment cleaning for the write-ahead log, which all shards share. A few live entries (neither purged nor
+//! truncated) of an idle shard can keep the oldest segment from being freed. Cleaning copies those entries
+//! into the next frame (batch of records) that is written.
 
 use std::sync::Arc;
 
@@ -14,9 +15,8 @@ use crate::types::Entry;
 
 /// Minimum number of segments at which cleaning is worthwhile.
 const CLEANING_SEGMENTS_MIN: usize = 4;
-/// Fixed part of the limit on bytes copied per frame: cleaning may grow a frame by half its size plus this
-/// many bytes. The limit bounds the added write latency, but is high enough to free segments faster than they
-/// fill.
+/// Cleaning may grow a frame by half its size plus this many bytes. That limit bounds the added write
+/// latency, but is high enough to free segments faster than they fill.
 const COPY_BYTES_PER_FRAME: usize = 128 << 10;
 
 impl Writer {
@@ -81,7 +81,8 @@ fn load_entry(shard: &SharedShardState, index: u64, segment: &Segment) -> Option
         EntrySource::Stored(index, location) => match read::read_entry(shard.id, index, &location) {
             Ok(entry) => Some(entry),
             Err(error) => {
-                // The segment is kept. Reading the entry or reopening the log reports the same error.
+                // The segment stays on disk, so a later read of the entry or reopening the log reports this
+                // error again.
                 tracing::error!("cannot relocate log entry during segment cleaning: {error}");
                 None
             }

@@ -11,7 +11,7 @@ use super::shared::SharedLogState;
 use super::writer::Writer;
 use crate::blocking::lock;
 
-/// Passes queued records to the writer. Shared by a log and its shards.
+/// Passes queued records to the writer. All shards write to the same log, so they share one driver.
 pub(super) struct WriterDriver {
     pub(super) shared: Arc<SharedLogState>,
     /// The writer, unless it runs on its own thread.
@@ -92,8 +92,7 @@ impl WriterDriver {
         }
     }
 
-    /// Writes the queued records and each shard's latest commit index, closes the queue and shuts down
-    /// cleanly.
+    /// Writes the queued records and each shard's latest commit index, then closes the queue and the writer.
     pub(super) fn close(&self) {
         self.shared.queue_commit_indexes();
         self.write_now();

@@ -1,10 +1,11 @@
-//! The index range of a shard's log and the leader of each entry, independent of storage location.
+//! Tracks which indexes a shard's Raft log contains and which leader created each entry. It does not track
+//! where the entries are stored.
 
 use std::collections::VecDeque;
 
 use crate::types::{LeaderId, LogId};
 
-/// The contiguous entries `first_index..next` of a shard's log.
+/// The contiguous entries `first_index..next_index` of a shard's log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct EntryRange {
     pub(super) last_purged: Option<LogId>,

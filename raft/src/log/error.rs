@@ -34,7 +34,7 @@ pub enum Error {
         remedy = remedy::FOR_CORRUPT_FILES
     )]
     Corrupt { path: PathBuf, offset: u64, reason: String },
-    /// A file that records where the log must end is corrupt (see `shutdown_marker` and `high_water_mark`).
+    /// A marker file is corrupt. The `shutdown_marker` and `high_water_mark` modules write these files.
     #[error(
         "{path}, which records where the log must end, is corrupt: {reason}; the node cannot start because \
          other files may also be corrupt; {remedy}",
@@ -53,8 +53,8 @@ pub enum Error {
     MissingEntry { shard: ShardId, index: u64, path: PathBuf },
     #[error("{path} has format {found}, but this version supports format {supported}; run a newer version")]
     UnknownFormat { path: PathBuf, found: u32, supported: u32 },
-    /// The checkpoints at the start of a segment exceed their size limit. A checkpoint summarizes one shard's
-    /// log state.
+    /// Each segment starts with a summary of every shard's log state (a checkpoint). Together, these
+    /// checkpoints exceed their size limit.
     #[error(
         "the checkpoint for {shards} shards is {bytes} bytes, more than a quarter of a segment; increase \
          segment_bytes"
@@ -98,8 +98,8 @@ impl Error {
         matches!(self, Error::Io { source, .. } if is_out_of_space(source))
     }
 
-    /// Returns `true` for file system errors such as a full disk, which may clear. A failed sync is never
-    /// retried.
+    /// Returns `true` for file system errors that may be temporary, such as a full disk. A failed sync is
+    /// never retried.
     pub(super) fn is_retryable(&self) -> bool {
         matches!(self, Error::Io { .. })
     }

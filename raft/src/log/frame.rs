@@ -1,5 +1,5 @@
-//! Frame format of the write-ahead log. A frame is the unit of one sync: a header, records from any shards,
-//! and zero padding to a page boundary.
+//! Frame format of the write-ahead log. A frame is what one fsync makes durable: a header, records from any
+//! shards, and zero padding to a page boundary.
 
 use super::segment::PAGE_BYTES;
 

@@ -1,4 +1,4 @@
-//! Builds a frame, the batch of log records that share one write and one sync, in a reusable buffer.
+//! Builds frames in a reusable buffer. A frame is a batch of log records that share one write and one sync.
 
 use std::sync::Arc;
 
@@ -17,9 +17,10 @@ const RETAINED_BYTES_MAX: usize = 8 << 20;
 pub(super) struct FrameBuilder {
     buffer: Vec<u8>,
     pub(super) record_count: u32,
-    /// Whether the frame has a record from a caller, as opposed to only checkpoints and copied entries.
+    /// Whether the frame has a record that a caller requested. The log also writes records of its own:
+    /// checkpoints, and entries copied from older segment files.
     pub(super) has_requests: bool,
-    /// Whether a segment may become unused once the frame is synced.
+    /// Whether an older segment file may become unused once the frame is synced.
     pub(super) may_free_segments: bool,
     pub(super) pending_locations: Vec<PendingLocation>,
     pub(super) waiters: Vec<SyncWaiter>,
@@ -29,8 +30,8 @@ pub(super) struct FrameBuilder {
 pub(super) struct PendingLocation {
     pub(super) shard: Arc<SharedShardState>,
     pub(super) index: u64,
-    /// For a new entry, the id returned by [`super::shard::State::append`]. `None` for an entry copied from
-    /// an older segment.
+    /// For a new entry, the id returned by [`super::shard::ShardLogState::append`]. `None` for an entry
+    /// copied from an older segment.
     pub(super) append_id: Option<u64>,
     pub(super) offset: u32,
     pub(super) bytes: u32,

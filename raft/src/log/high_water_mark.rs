@@ -1,8 +1,8 @@
-//! The high-water mark (the file `made`), which records the newest write-ahead log segment created. Without
-//! it, losing the newest segments after a crash would look like a log that ends earlier.
+//! The high-water mark records the number of the newest write-ahead log segment that was created. Without the
+//! mark, a log that lost its newest segment files would look like an intact, shorter log.
 //!
-//! The file holds two copies of the mark (slots). An update overwrites the older slot, so a torn write leaves
-//! the other slot intact.
+//! The mark's file holds two copies of the mark (slots). An update overwrites the older slot, so a torn write
+//! leaves the other slot intact.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -90,7 +90,8 @@ impl SegmentHighWaterMark {
             return Err(Error::MissingSegment { path: segment::path(dir, newest_on_disk + 1) });
         }
         let mut high_water_mark = SegmentHighWaterMark { path, file, latest_slot };
-        // Either the node crashed between creating a segment and recording it, or the newer slot is corrupt.
+        // The mark is behind the files on disk, so bring it up to date. Either the node crashed between
+        // creating a segment and recording it, or the newer slot is corrupt.
         if latest_slot.newest_segment < newest_on_disk {
             high_water_mark.write(newest_on_disk)?;
         }

@@ -23,7 +23,7 @@ use super::writer::{ResumeState, Writer};
 use crate::blocking;
 use crate::disk::Disk;
 
-/// A node's write-ahead log, shared by all of its shards. Dropping it has the effect of [`Log::close`] but
+/// A node's write-ahead log, shared by all of its shards. Dropping the log closes it like [`Log::close`], but
 /// blocks the thread.
 pub struct Log {
     driver: Arc<WriterDriver>,
@@ -70,7 +70,7 @@ impl Log {
             offset = segment::PAGE_BYTES;
         }
         let shared = SharedLogState::new(options, replay.build_shards(dir)?);
-        // Remove the shutdown marker before the first write, which moves the end of the log.
+        // The marker records where the log ended at shutdown. Remove it before a write moves that end.
         marker.remove()?;
         let pool = SegmentPool::start(allocator, preallocated, Arc::clone(&shared))?;
         let next_sequence = replay.next_sequence.unwrap_or(1);
@@ -109,8 +109,8 @@ impl Log {
     /// Writes and syncs the queued records and each shard's latest commit index, then stops the log's
     /// threads. Later writes to its shards fail.
     ///
-    /// A write failure is reported through [`Options::on_fatal`]. Otherwise, a clean shutdown marker records
-    /// where the log ends, and the next [`Log::open`] requires it to end there.
+    /// A write failure is reported through [`Options::on_fatal`]. If the writes succeed, a marker file
+    /// records where the log ends. The next [`Log::open`] fails if the log ends elsewhere.
     pub async fn close(self) {
         let closing = blocking::run(move || drop(self));
         if let Err(error) = closing.await {

@@ -4,14 +4,15 @@
 //! records as a *frame*, syncs it, and only then runs the callbacks (group commit). Frames are stored in
 //! *segments*, fixed-size files that are preallocated and recycled.
 //!
-//! The log fails to open if any synced data is unreadable. Recovery discards only a torn final frame, which
-//! was never acknowledged. After a clean shutdown, a torn frame is treated as corruption too.
+//! The log fails to open if any synced data is unreadable. After a crash, recovery discards only a torn
+//! (partly written) final frame, because that frame was never acknowledged. After a clean shutdown, even a
+//! torn final frame is treated as corruption.
 //!
 //! - `segment`, `frame`, `record`: the on-disk format, from outermost to innermost.
 //! - `entry_range`, `written_state`: the state that results from applying records.
 //! - `writer`, `recovery`: the write path and the startup path.
 //! - `shutdown_marker`: where the log ended at the last clean shutdown.
-//! - `high_water_mark`: the newest segment that must exist.
+//! - `high_water_mark`: records the newest segment that must exist, so that its loss is detected.
 
 mod allocator;
 mod checkpoint;

@@ -23,8 +23,8 @@ pub struct Options {
     pub frame_bytes_max: u32,
     /// Where writes run. Default: [`WriteMode::Threads`].
     pub write_mode: WriteMode,
-    /// Hook that runs once, before pending callers are notified, if a write or sync fails or the writer
-    /// thread panics. Default: log the error and exit with code 1.
+    /// Hook that runs once if a write or sync fails or the writer thread panics. It runs before pending
+    /// callers are notified. Default: log the error and exit with code 1.
     pub on_fatal: FatalErrorHook,
 }
 
@@ -33,9 +33,10 @@ pub struct Options {
 pub enum WriteMode {
     /// On a writer thread, with a second thread that allocates segments.
     Threads,
-    /// On the caller's thread, one sync per call. For simulations that must not depend on thread scheduling.
+    /// On the caller's thread, with one sync per call. Simulations use this mode so that they do not depend
+    /// on thread scheduling.
     Caller,
-    /// On a task in the runtime that opened the log, after a delay chosen by the simulated host.
+    /// On a task in the runtime that opened the log, after a delay that the simulation chooses.
     #[cfg(feature = "simulation")]
     Deferred,
 }

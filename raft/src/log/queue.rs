@@ -16,7 +16,7 @@ use crate::types::RaftTypes;
 pub(super) struct WriteRequest {
     pub(super) shard: Arc<SharedShardState>,
     pub(super) record: WalRecord,
-    /// For an entry, the id returned by [`super::shard::State::append`]. Otherwise 0.
+    /// For a Raft entry, the id returned by [`super::shard::ShardLogState::append`]. 0 for other records.
     pub(super) append_id: u64,
     pub(super) waiter: Option<SyncWaiter>,
 }

@@ -10,9 +10,9 @@ use super::record::WalRecord;
 use super::shard::{EntryLocation, EntrySource};
 use crate::types::Entry;
 
-/// Maximum size of one coalesced read of neighbouring entries.
+/// The maximum size of one read that covers several neighbouring entries.
 const READ_BYTES_MAX: u32 = 4 << 20;
-/// Maximum gap between two entries, such as other shards' records, that a coalesced read may span.
+/// Two entries are read together only if at most this many bytes of other records lie between them.
 const GAP_BYTES_MAX: u32 = 16 << 10;
 
 /// Resolves `sources` to entries, with blocking reads for entries that are not cached.

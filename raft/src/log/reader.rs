@@ -15,8 +15,8 @@ use super::shard_log::ShardLog;
 use crate::blocking;
 use crate::types::{Entry, LogId, RaftTypes, Vote};
 
-/// Maximum bytes returned by [`RaftLogReader::limited_get_log_entries`] or read per stream batch. A single
-/// larger entry is still returned.
+/// The size limit for one call of [`RaftLogReader::limited_get_log_entries`] and for one batch of
+/// `entries_stream`. A single entry that exceeds the limit is still returned.
 const READ_BYTES_MAX: usize = 4 << 20;
 
 impl ShardLog {
@@ -35,7 +35,8 @@ impl ShardLog {
     }
 
     /// Reads the next batch for `entries_stream`. The batch is empty at the end of the range or of the log.
-    /// Entries removed before the first batch are skipped; once `has_started` is set, a gap is an error.
+    /// The first batch skips entries that were removed from the log. For a later batch (`has_started`), a
+    /// removed entry is an error.
     async fn next_batch(&self, from: u64, to: u64, has_started: bool) -> io::Result<Vec<Entry>> {
         let entries = self.read(from, to, READ_BYTES_MAX).await?;
         if has_started && entries.first().is_some_and(|first| first.log_id.index != from) {
@@ -46,7 +47,7 @@ impl ShardLog {
     }
 }
 
-/// Locates entries without doing I/O, because the caller holds the shard's lock.
+/// Finds each entry in the cache or in a segment. It does no I/O, because the caller holds the shard's lock.
 fn locate_entries(state: &ShardLogState, from: u64, to: u64, bytes_max: usize) -> Vec<EntrySource> {
     let mut bytes = 0;
     let mut sources = Vec::new();

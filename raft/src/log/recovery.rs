@@ -1,5 +1,6 @@
-//! Finds the end of the write-ahead log at startup. Segment files hold frames (batches of records), each
-//! written with one sync. A torn final frame is discarded; any earlier corruption is an error.
+//! Finds the end of the write-ahead log at startup. Segment files hold frames (batches of records), and each
+//! frame is written with one sync. A torn (partly written) final frame is discarded. Any earlier corruption
+//! is an error.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -25,8 +26,9 @@ pub(super) struct RecoveredLog {
     pub(super) offset: u32,
     /// Position of the last intact frame, or `None` for a new log.
     pub(super) end: Option<LogEnd>,
-    /// Segment number and offset of a torn final frame: it has the next sequence number after `end`, but an
-    /// invalid body. `None` if a later run wrote an intact frame with that number.
+    /// Segment number and offset of a torn final frame. Such a frame has the next sequence number after
+    /// `end`, but an invalid body. `None` if there is no torn frame, or if an intact frame with the same
+    /// sequence number was written after a restart.
     pub(super) torn_at: Option<(u64, u32)>,
 }
 
@@ -150,7 +152,8 @@ impl SegmentScanner<'_> {
             }
             let later_frame = self.first_later_frame(segment, &bytes, PAGE_BYTES);
             if position == index && later_frame.is_some_and(|(offset, _)| offset != PAGE_BYTES) {
-                // Only the start of this segment is unreadable, so blame it instead of the previous segment.
+                // This segment has valid frame headers after an unreadable start, so report the corruption
+                // here instead of in the previous segment.
                 (self.segment_index, self.offset) = (index, PAGE_BYTES);
             }
             self.check_no_later_frame(segment, &bytes, PAGE_BYTES)?;
@@ -163,8 +166,8 @@ impl SegmentScanner<'_> {
 /// faulting in new memory would cost more than the read.
 ///
 /// Recovery must not rely on data that is not durable. A killed process may have left its last frame
-/// unsynced. After a failed sync, a frame may exist only in the page cache, where it is marked clean and
-/// later syncs skip it.
+/// unsynced, so the file is synced first. After a failed sync, a frame may exist only in the page cache,
+/// where it is marked clean and later syncs skip it. The cached pages are therefore dropped too.
 fn read_from_device(segment: &Segment, previous: Bytes) -> Result<Bytes, Error> {
     let mut bytes = Vec::from(previous);
     if bytes.len() != segment.size_bytes as usize {

@@ -157,9 +157,8 @@ impl ReplayState {
 }
 
 impl EntryLocations {
-    /// Marks the location of each entry in `view` as unknown. `view` is the oldest segment's checkpoint.
-    /// Those entries were in segments that have been freed, so a later record must copy or remove each of
-    /// them.
+    /// Marks the location of each entry in `view`, the oldest segment's checkpoint, as unknown. Those entries
+    /// were in segments that have been freed, so a later record must copy or remove each of them.
     fn all_unknown(view: &WrittenShardState) -> EntryLocations {
         let mut entries =
             EntryLocations { first_index: view.entry_range.first_index, locations: VecDeque::new() };
@@ -167,7 +166,7 @@ impl EntryLocations {
         entries
     }
 
-    /// Resizes to the view's index range: drops removed entries and adds `None` for appended ones.
+    /// Resizes to the shard's current index range: drops removed entries and adds `None` for appended ones.
     fn resize_to(&mut self, view: &WrittenShardState) {
         let (first, next) = (view.entry_range.first_index, view.entry_range.next_index);
         if self.locations.is_empty() {

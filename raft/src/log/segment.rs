@@ -6,8 +6,8 @@ use std::sync::Arc;
 use super::error::Error;
 use crate::disk::{Disk, File};
 
-/// Page size, to which frames are aligned. A page or sector that holds an acknowledged frame is therefore
-/// never rewritten, and no write needs a read first.
+/// Page size. Frames are aligned to it, so a write never rewrites a page or sector that holds an acknowledged
+/// frame, and never has to read a page first.
 pub const PAGE_BYTES: u32 = 4096;
 
 /// The format version that is written, and the newest that can be read.
@@ -20,10 +20,9 @@ const FILE_SUFFIX: &str = ".log";
 pub(super) struct Segment {
     /// Segment number. Numbers are consecutive and start at 1.
     pub(super) number: u64,
-    /// File size.
     pub(super) size_bytes: u32,
-    /// Seed of every frame and record checksum in this segment. It prevents stale data in a recycled file, or
-    /// a payload crafted by a client, from being accepted as a frame.
+    /// Seed of every frame and record checksum in this segment. Segment files are reused, and the seed keeps
+    /// their old data from passing as a valid frame. It does the same for a payload crafted by a client.
     pub(super) checksum_seed: u32,
     pub(super) path: PathBuf,
     pub(super) file: Arc<dyn File>,
@@ -34,7 +33,7 @@ pub(super) struct Segment {
 pub(super) struct SegmentHeader {
     pub(super) number: u64,
     pub(super) size_bytes: u32,
-    /// Random value that prevents a client from forging frames for a future segment.
+    /// Random input to the checksum seed, so that a client cannot predict the seed and forge frames.
     pub(super) salt: u64,
 }
 

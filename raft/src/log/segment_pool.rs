@@ -1,9 +1,9 @@
-//! Provides the log's writer with its next segment file, allocated either by a background thread or on
-//! demand.
+//! Provides the write-ahead log's writer with its next segment file, allocated either by a background thread
+//! or on demand.
 //!
-//! The thread allocates the next segment while the current one is being written. If the disk is full, it
-//! publishes the error and keeps retrying. The node can then hand over leadership before the current segment
-//! fills up.
+//! The thread allocates the next segment while the current one is being written. If the disk is full, the
+//! thread reports the error through [`SharedLogState`] and keeps retrying. The node can then hand over Raft
+//! leadership before the current segment fills up.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -24,7 +24,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Provides new segments to the writer and recycles freed ones.
 pub(super) struct SegmentPool {
-    /// Unused segments allocated by an earlier run.
+    /// Unused segments that were allocated before the process restarted.
     preallocated: VecDeque<Segment>,
     dir: PathBuf,
     /// Handle that disables the throttle on the allocator's disk writes.
@@ -83,8 +83,8 @@ impl SegmentPool {
         Ok(pool)
     }
 
-    /// Reports that `remaining` of the current segment's `total` bytes are free. Bypasses the allocator's
-    /// throttle in the last quarter, so that the writer does not stall on a slow disk.
+    /// Reports that `remaining` of the current segment's `total` bytes are free. Once less than a quarter is
+    /// free, allocation runs unthrottled, so that the next segment is ready in time even on a slow disk.
     pub(super) fn report_remaining(&mut self, remaining: u32, total: u32) {
         if remaining < total / 4 {
             self.bypass_guard.get_or_insert_with(|| self.throttle_bypass.engage());
@@ -113,8 +113,8 @@ impl SegmentPool {
             SegmentSource::Inline(allocator) => allocator.allocate(),
             SegmentSource::Thread { requests, allocated, .. } => match allocated.try_recv() {
                 Err(TryRecvError::Empty) => {
-                    // A failed send means that the thread has exited and reported the cause. `recv` then
-                    // fails too.
+                    // Ignore a failed send. It means that the thread has exited and reported the cause, so
+                    // `recv` fails too.
                     let _thread_exited =
                         requests.as_ref().map(|requests| requests.send(AllocatorRequest::AllocateNow));
                     allocated.recv().unwrap_or_else(|_| Err(Error::ThreadExited { path: self.dir.clone() }))
@@ -144,8 +144,8 @@ impl SegmentPool {
 
     fn send_to_allocator(&self, request: AllocatorRequest) {
         if let SegmentSource::Thread { requests: Some(requests), .. } = &self.source {
-            // A failed send means that the thread has exited and reported the cause. `wait_for_allocation` then fails
-            // too.
+            // Ignore a failed send. It means that the thread has exited and reported the cause, so
+            // `wait_for_allocation` fails too.
             let _thread_exited = requests.send(request);
         }
     }
@@ -200,8 +200,9 @@ impl AllocatorThread {
         }
     }
 
-    /// Allocates the requested segment, if any. A retryable error, such as a full disk, is published to
-    /// watchers and retried later. The writer receives that error only if `is_writer_blocked`.
+    /// Allocates the requested segment, if any. A retryable error, such as a full disk, is stored in
+    /// `shared`, and the allocation is retried later. The writer receives that error only if
+    /// `is_writer_blocked`.
     fn try_allocate(&mut self, is_writer_blocked: bool) -> Result<(), Error> {
         if !self.has_pending_request {
             return Ok(());

@@ -1,7 +1,4 @@
 //! In-memory state of a shard's log. Appended entries are readable immediately, before they are written.
-//!
-//! The *extent* is the log's index range. Each entry in it has a *slot*, which says whether the entry is
-//! still queued for writing or where it is stored.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -18,7 +15,7 @@ use crate::types::{Entry, LogId, Vote};
 /// Size of an entry's record without its payload.
 const ENTRY_OVERHEAD_BYTES: usize = record::HEADER_BYTES + 24;
 
-/// One shard's log state, shared by callers and the writer.
+/// One shard's log state, shared between the log's callers and the writer that persists the entries.
 pub(super) struct SharedShardState {
     pub(super) id: ShardId,
     state: Mutex<ShardLogState>,
@@ -33,6 +30,7 @@ pub(super) struct ShardLogState {
     pub(super) entry_range: EntryRange,
     /// The latest membership entry appended since the node started, even if it has since been removed.
     pub(super) latest_membership: Option<LogId>,
+    /// One slot for each entry in `entry_range`.
     slots: VecDeque<EntrySlot>,
     /// The most recent entries in `entry_range`.
     cache: VecDeque<Entry>,
@@ -40,6 +38,7 @@ pub(super) struct ShardLogState {
     last_append_id: u64,
 }
 
+/// Says whether an entry is still queued for writing, or else where it is stored.
 #[derive(Clone)]
 enum EntrySlot {
     /// Not yet durable. `append_id` is unique per append, so the write of a truncated entry is not mistaken
@@ -131,7 +130,7 @@ impl ShardLogState {
         };
     }
 
-    /// Drops trailing slots and any cached entries that are outside the extent.
+    /// Drops trailing slots and any cached entries that are outside `entry_range`.
     fn trim_to_entry_range(&mut self) {
         let len = usize::try_from(self.entry_range.next_index - self.entry_range.first_index)
             .expect("entry count fits in usize");
@@ -159,7 +158,8 @@ impl ShardLogState {
     }
 
     /// Records that the entry at `index` was copied to `location`. Does nothing if the entry has been removed
-    /// or replaced. A replacement is written after the copy, so its slot is still `Queued`.
+    /// or replaced. A replacement entry is always written after the copy, so it is recognized by its `Queued`
+    /// slot.
     pub(super) fn mark_relocated(&mut self, index: u64, location: EntryLocation) {
         if let Some(slot @ EntrySlot::Stored(_)) = self.slot_mut(index) {
             *slot = EntrySlot::Stored(location);

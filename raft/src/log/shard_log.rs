@@ -14,7 +14,7 @@ use super::record::WalRecord;
 use super::shard::{ShardLogState, SharedShardState, entry_bytes};
 use crate::types::{Entry, LogId, RaftTypes, Vote};
 
-/// Queue capacity reserved for a record that has no entry.
+/// Bytes of write queue capacity to reserve for a record that holds no log entry, such as a vote.
 const NON_ENTRY_BYTES: usize = 64;
 
 /// A handle to one shard's log. Clones share the log; openraft writes through one clone and reads through the
@@ -36,8 +36,8 @@ impl ShardLog {
         self.shard.state().vote
     }
 
-    /// Returns the id of the latest membership entry appended since the node started, even if it has since
-    /// been removed.
+    /// Returns the id of the latest membership entry appended since the node started, even if that entry has
+    /// since been removed from the log.
     pub fn latest_membership(&self) -> Option<LogId> {
         self.shard.state().latest_membership
     }
@@ -57,7 +57,8 @@ impl ShardLog {
         if is_empty { Ok(()) } else { self.update_and_sync(WalRecord::Reset, ShardLogState::reset).await }
     }
 
-    /// Atomically updates the shard and queues `record`. If the commit index has changed, queues it first.
+    /// Atomically applies `update` to the in-memory state and queues `record` for writing. If the commit
+    /// index has changed, a record with the new index is queued before `record`.
     ///
     /// The commit index needs no sync of its own, because it only tells the node how many entries it can
     /// reapply at startup. It must stay in order with the shard's other records, or recovery could associate
@@ -186,8 +187,8 @@ impl RaftLogStorage<RaftTypes> for ShardLog {
         Ok(self.shard.state().committed)
     }
 
-    /// Makes the entries readable before returning. The writer calls `callback` once they are synced. Waits
-    /// while the queue is full.
+    /// Makes the entries readable before returning. The log writer calls `callback` once they are synced.
+    /// Waits while the write queue is full.
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<RaftTypes>) -> io::Result<()>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,

@@ -1,4 +1,4 @@
-//! Write-ahead log state that is shared by callers, the writer and the segment allocator thread.
+//! Write-ahead log state that is shared by the log's callers, its writer and its segment allocator thread.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -97,8 +97,8 @@ impl SharedLogState {
         }
     }
 
-    /// Fails the log: calls the fatal-error hook once, then fails all queued waiters. The hook runs first so
-    /// that the process reports the root cause instead of a secondary error.
+    /// Puts the log into the failed state: calls the fatal-error hook once, then fails all queued writes. The
+    /// hook runs first so that the process reports the root cause instead of a secondary error.
     pub(super) fn fail(&self, error: &Error) {
         self.queue.close();
         if !self.has_failed.swap(true, Relaxed) {

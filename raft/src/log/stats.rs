@@ -16,13 +16,13 @@ const SYNC_BUCKETS: BucketLayout = BucketLayout::micros(&[
 /// Counters since the log was opened, and current gauges. Reading them costs a few dozen atomic loads.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Stats {
-    /// Frames written. A frame is a batch of records with one sync.
+    /// Frames written. A frame is a batch of records that is written and synced together.
     pub frames: u64,
     /// Records written, including the log's own bookkeeping. Divide by `frames` for the average batch size.
     pub records: u64,
     /// Bytes written, including padding.
     pub bytes: u64,
-    /// Entries copied out of old segments so that the segments could be freed.
+    /// Raft entries copied out of old segment files so that those files could be freed.
     pub entries_relocated: u64,
     /// Entries read from segments because they were not cached.
     pub entries_reread: u64,

@@ -22,7 +22,7 @@ use super::shared::SharedLogState;
 use super::shutdown_marker::{CleanShutdownMarker, LogEnd};
 use super::written_state::WrittenShardState;
 
-/// The log's single writer. `Driver` decides which thread it runs on.
+/// The log's single writer. `WriterDriver` decides which thread it runs on.
 pub(super) struct Writer {
     pub(super) shared: Arc<SharedLogState>,
     pool: SegmentPool,
@@ -32,7 +32,7 @@ pub(super) struct Writer {
     offset: u32,
     /// Sequence number of the next frame.
     next_sequence: u64,
-    /// Position of the last frame. `None` if the log is empty or a torn frame has not been overwritten yet.
+    /// Where the last frame ends. `None` if the log is empty or a torn frame has not been overwritten yet.
     end: Option<LogEnd>,
     shutdown_marker: CleanShutdownMarker,
     /// Each shard's log state according to the records written so far.
@@ -79,7 +79,8 @@ impl Writer {
     /// log can be opened without a marker, so a failure to write it is only logged.
     pub(super) fn close(self) {
         let Writer { shared, pool, end, shutdown_marker, .. } = self;
-        // Join the allocator thread first, because it may still report a disk failure.
+        // Dropping the pool joins the thread that allocates segments. Do it first, because that thread may
+        // still report a disk failure.
         drop(pool);
         if let Some(end) = end.filter(|_| !shared.has_failed())
             && let Err(error) = shutdown_marker.write(end)
@@ -161,8 +162,8 @@ impl Writer {
     /// Switches to the next segment and starts a frame in it.
     fn rotate_segment(&mut self) -> Result<(), Error> {
         if self.offset == PAGE_BYTES {
-            // The segment is empty, so a new segment would not help. Any entry fits after checkpoints of the
-            // allowed size, so the checkpoints must be too large.
+            // The segment is empty, so a new segment would not help. An empty segment has room for any entry
+            // plus checkpoints of the allowed size, so the checkpoints must be too large.
             return Err(Error::CheckpointTooLarge {
                 shards: self.written_states.len(),
                 bytes: self.frame_builder.len(),
@@ -290,7 +291,7 @@ impl Writer {
     }
 }
 
-/// Returns `true` unless the injected bug that acknowledges before syncing is enabled.
+/// Returns `true`, unless a test has enabled the deliberate bug that acknowledges writes before syncing.
 fn must_sync() -> bool {
     #[cfg(feature = "injected-bugs")]
     if primitives::injected_bugs::is_active(primitives::injected_bugs::Bug::AckBeforeSync) {

@@ -14,8 +14,9 @@ pub(super) struct WrittenShardState {
     pub(super) vote: Option<Vote>,
     pub(super) committed: Option<LogId>,
     pub(super) entry_range: EntryRange,
-    /// Which segment files hold the entries, in index order. During replay, an entry from a freed segment has
-    /// no span until its copy (`WalRecord::Relocated`) is reached.
+    /// Which segment files hold the entries, in index order. Before an old segment is freed, its entries are
+    /// copied to a newer one. During replay, such an entry has no span until replay reaches its copy
+    /// (`WalRecord::Relocated`).
     pub(super) spans: VecDeque<SegmentSpan>,
 }
 

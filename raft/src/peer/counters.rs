@@ -1,4 +1,4 @@
-//! Transport counters for metrics.
+//! Counts the traffic on connections between nodes, for metrics.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -58,8 +58,8 @@ impl Counters {
         self.frames[direction as usize][kind as usize].load(Ordering::Relaxed)
     }
 
-    /// Returns the number of application-level RPCs of `kind`: sent on outgoing connections, received on
-    /// incoming ones.
+    /// Returns the number of application-level RPCs of `kind` that outgoing connections sent, or that
+    /// incoming connections received.
     pub fn calls(&self, kind: CallKind) -> u64 {
         self.calls[usize::from(kind.0)].load(Ordering::Relaxed)
     }
@@ -85,8 +85,8 @@ impl Counters {
         self.protocol_violations.load(Ordering::Relaxed)
     }
 
-    /// Returns the number of refused requests: refusals sent on incoming connections, received on outgoing
-    /// connections.
+    /// Returns the number of refusals (responses that reject a request) that incoming connections sent, or
+    /// that outgoing connections received.
     pub fn refusals(&self) -> u64 {
         self.refusals.load(Ordering::Relaxed)
     }

@@ -21,9 +21,9 @@ pub enum Error {
     /// There is no connection. Nothing was sent.
     #[error("node {node} is unreachable, request not sent: {reason}")]
     Unreachable { node: NodeId, reason: Arc<str> },
-    /// The remote node has retired the local node's id (after a replacement or removal), or has recorded a
-    /// different data directory for that id. Nothing was sent. Only
-    /// [`PeerPool::call_once`](super::PeerPool::call_once) returns this.
+    /// The remote node belongs to another cluster, in which the local node's id was retired or belongs to a
+    /// different data directory. Nothing was sent. Only [`super::PeerPool::call_via_temporary_connection`]
+    /// returns this.
     #[error(
         "node {node} belongs to another cluster of the same name, and a new node needs an empty directory and an \
          unused id"
@@ -32,7 +32,7 @@ pub enum Error {
     /// The connection stayed at its in-flight limit until the deadline. Nothing was sent.
     #[error("too many requests in flight to node {node}, request not sent: try again later")]
     Overloaded { node: NodeId },
-    /// The request exceeds the frame limit. Nothing was sent.
+    /// The request exceeds the maximum frame size. Nothing was sent.
     #[error(
         "a request of {bytes} bytes to node {node} exceeds the frame limit of {bytes_max}: \
          make batches smaller or raise the limit on every node"
@@ -78,7 +78,7 @@ impl Error {
         }
     }
 
-    /// Converts the error for openraft, which backs off after `Unreachable` and otherwise retries immediately.
+    /// Converts the error for openraft, which backs off after `Unreachable` and otherwise retries at once.
     pub(super) fn to_rpc_error(&self, from: NodeId, target: NodeId, action: RPCTypes) -> RPCError<RaftTypes> {
         match self {
             Self::Timeout { after, .. } => {

@@ -23,8 +23,8 @@ impl LogLimiter {
         Self { interval, state: Mutex::default() }
     }
 
-    /// If a message may be logged now, returns the number of messages suppressed since the last logged
-    /// message.
+    /// Returns `None` if the caller must not log now. Otherwise returns the number of messages that were
+    /// suppressed since the last logged one.
     pub(crate) fn try_acquire(&self) -> Option<u64> {
         let mut state = lock(&self.state);
         let now = Instant::now();

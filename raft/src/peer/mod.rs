@@ -11,8 +11,8 @@
 //! has a deadline, and [`Error::is_outcome_unknown`] indicates whether a failed request may have taken
 //! effect.
 //!
-//! A [`Transport`] provides the byte streams, which mutual TLS wraps if it is enabled. The hello exchange and
-//! all later traffic are generic over `AsyncRead` and `AsyncWrite`.
+//! A [`Transport`] provides the byte streams. If mutual TLS is enabled, it wraps those streams. The hello
+//! exchange and all later traffic are generic over `AsyncRead` and `AsyncWrite`.
 
 mod counters;
 mod error;
@@ -38,7 +38,7 @@ pub use stream::FrameKind;
 pub use tls::{Credentials, Tls};
 pub use transport::{Listener, SplitStream, Tcp, Transport};
 
-/// Type of a *call*, an application-level RPC. The application defines the values; the transport only carries
-/// them.
+/// Identifies the kind of an application-level RPC (a "call"). The application defines the values, and this
+/// module only carries them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CallKind(pub u8);

@@ -1,4 +1,4 @@
-//! Transport options, shared by incoming and outgoing connections.
+//! Options of the transport between nodes, shared by incoming and outgoing connections.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::{PeerRegistry, Tcp, Tls, Transport};
 use crate::types::NodeId;
 
-/// Transport options. Size limits must be the same on all nodes of a cluster.
+/// Size limits must be the same on all nodes of a cluster.
 #[derive(Debug, Clone)]
 pub struct Options {
     /// Cluster name, at most 256 bytes. Peers from a different cluster are rejected.
@@ -29,8 +29,8 @@ pub struct Options {
     pub silent_intervals_max: u32,
     /// Timeout for writing one batch of frames. The connection is closed when it expires.
     pub write_timeout: Duration,
-    /// Timeout for the response to an append (`AppendEntries` request). Independent of openraft's heartbeat
-    /// interval, so that a slow disk does not cause entries to be resent.
+    /// Timeout for the response to an append (`AppendEntries` request). It is independent of openraft's
+    /// heartbeat interval, so that a slow disk does not cause entries to be resent.
     pub append_timeout: Duration,
     /// Maximum in-flight appends per shard and follower.
     pub appends_in_flight_max: usize,
@@ -53,7 +53,7 @@ pub struct Options {
     pub snapshots_max: usize,
     /// Maximum incoming connections in total.
     pub connections_max: usize,
-    /// Maximum incoming connections per source address that have not completed the handshake.
+    /// Maximum incoming connections from one source address that may be in the handshake at the same time.
     pub pending_handshakes_max: usize,
 }
 

@@ -3,11 +3,11 @@
 //! A node that lost its data may have forgotten a vote or an entry that counted towards a quorum. If it
 //! rejoined under its old id, acknowledged writes could be lost and two leaders could be elected in one term.
 //! Each node therefore records a peer's instance id before the two exchange their first Raft message, or
-//! earlier if the peer is known to belong to the cluster. It then rejects that node id from any other data
-//! directory.
+//! earlier if the peer is known to belong to the cluster. From then on, the node rejects that peer if it
+//! presents a different instance id.
 //!
-//! The registry also records each node replacement before it starts, and the replaced node's id once it
-//! completes. That id is then *retired*: it is never accepted again.
+//! When an operator replaces one node with another, the registry records the pair before the replacement
+//! starts. On completion, it records the old node's id as *retired*: that id is never accepted again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -125,8 +125,8 @@ impl PeerRegistry {
         PeerRegistry(Arc::new(Inner { own_instance_id, is_detached, data, write_lock, storage, eviction }))
     }
 
-    /// Returns a non-durable copy whose registrations and eviction do not affect this registry. A connection
-    /// that is dialled with the copy is a *probe*: the remote node does not register this node either.
+    /// Returns a non-durable copy whose registrations and eviction do not affect this registry. If this node
+    /// dials a peer with the copy, the peer does not register this node either.
     pub(crate) fn detached_copy(&self) -> PeerRegistry {
         PeerRegistry::new(self.0.own_instance_id, self.0.data.borrow().clone(), None, true)
     }
@@ -155,13 +155,13 @@ impl PeerRegistry {
         self.0.eviction.borrow().is_some()
     }
 
-    /// Verifies the instance id of `node`, without registering a new node.
+    /// Verifies the instance id of `node`. An unknown node passes, but is not registered.
     pub(crate) fn verify(&self, node: NodeId, instance: u128) -> Result<(), RegisterError> {
         self.0.data.borrow().verify(node, instance).unwrap_or(Ok(()))
     }
 
-    /// Verifies the instance id of `node`. A new node is registered durably before this returns, which
-    /// rewrites the whole file.
+    /// Verifies the instance id of `node`. An unknown node is registered durably before this returns, by
+    /// rewriting the whole file.
     pub(crate) async fn register(&self, node: NodeId, instance: u128) -> Result<(), RegisterError> {
         let result = self.0.data.borrow().verify(node, instance);
         if let Some(result) = result {
@@ -186,8 +186,8 @@ impl PeerRegistry {
         self.persist(data).map_err(|source| RegisterError::Write { node, source })
     }
 
-    /// Durably records a replacement update, rewriting the whole file if anything is new. Incoming
-    /// connections from nodes that the update retires are closed, and new connections are rejected.
+    /// Durably records a replacement update, rewriting the whole file if anything is new. If the update
+    /// retires a node, its incoming connections are closed and it cannot connect again.
     ///
     /// # Errors
     /// Fails without changing anything if the replacement being started conflicts with the recorded history,

@@ -13,8 +13,8 @@ pub trait SnapshotSource: Send + Sync + 'static {
     fn read_at(&self, offset: u64, bytes_max: usize) -> impl Future<Output = io::Result<Bytes>> + Send;
 }
 
-/// A snapshot being received. Dropping it discards the data. Methods take `self`, so an error also discards
-/// the data.
+/// A snapshot being received. Dropping the sink discards the data. Its methods consume `self`, so an error
+/// also discards the data.
 pub trait SnapshotSink: Sized + Send + 'static {
     type Snapshot: Send + 'static;
 

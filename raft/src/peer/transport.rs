@@ -51,7 +51,7 @@ impl Listener for TcpListener {
     }
 }
 
-/// `None` is a listener that accepts no connections, for a single-node cluster, which has no peers.
+/// `None` never accepts a connection. A single-node cluster uses it, because such a cluster has no peers.
 impl<L: Listener> Listener for Option<L> {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(SplitStream, SocketAddr)>> {
         match self {
@@ -65,7 +65,7 @@ impl<L: Listener> Listener for Option<L> {
     }
 }
 
-/// Splits a TCP stream and disables Nagle's algorithm, since frames are always written whole.
+/// Splits a TCP stream. Messages are written whole, so it disables Nagle's algorithm to avoid delays.
 fn split_stream(stream: TcpStream) -> io::Result<SplitStream> {
     stream.set_nodelay(true)?;
     let (reader, writer) = stream.into_split();

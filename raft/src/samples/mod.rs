@@ -1,5 +1,5 @@
-//! Samples of the transport's and openraft's messages. A test in the `node` crate adds samples of its RPCs
-//! and checks all encodings against a golden file.
+//! Sample messages of the peer transport and of openraft. A test in the `node` crate encodes these samples,
+//! together with that crate's own RPC samples, and compares the bytes with a golden file.
 
 mod messages;
 mod sample;

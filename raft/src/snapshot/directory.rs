@@ -93,7 +93,8 @@ impl SnapshotDirectory {
         names.retain(|name| name.starts_with(&prefix));
         for path in names.iter().map(|name| self.path.join(name)) {
             match self.disk.remove(&path) {
-                // A writer has discarded its temporary file.
+                // The file was a temporary file, and its writer has removed it since the directory was
+                // listed.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 removed => removed.map_err(Error::io("remove", &path))?,
             }

@@ -10,7 +10,7 @@ use crate::disk;
 pub enum Error {
     #[error("cannot {action} {path}: {source}")]
     Io { action: &'static str, path: PathBuf, source: io::Error },
-    /// A sync failed. A retry cannot determine whether the data is durable.
+    /// An fsync failed. Even a successful retry would not prove that the data is durable.
     #[error("syncing {path} failed: {source}; the disk may be faulty: check it before restarting this node")]
     Sync { path: PathBuf, source: io::Error },
     #[error(

@@ -1,5 +1,5 @@
-//! Reads and verifies complete snapshot files. *Content* is the state machine's data, which a file stores in
-//! checksummed chunks (see `layout`).
+//! Reads and verifies complete snapshot files. A file stores its content (the state machine's data) in
+//! checksummed chunks; see [`layout`].
 
 use std::fmt;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Snapshot file format. All integers are little-endian.
+//! Snapshot file format. All integers are little-endian. The numbers in parentheses are sizes in bytes.
 //!
 //! - Header: magic (8 bytes), format (4), shard (2), zero (2), metadata length (4), metadata, checksum (4).
 //! - Chunks: 64 KiB of content (the last may be shorter), each followed by its checksum (4).

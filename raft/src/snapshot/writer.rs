@@ -18,7 +18,7 @@ use crate::types::SnapshotMeta;
 const WRITE_UNIT_BYTES: usize = io_throttle::WRITE_CHUNK_BYTES as usize;
 /// Buffer size that triggers a write, unless the caller flushes earlier.
 const FLUSH_THRESHOLD_BYTES: usize = 256 << 10;
-/// Bytes written between syncs, so that the log's small syncs never queue behind a whole snapshot.
+/// Bytes written between syncs, so that the write-ahead log's small syncs never wait behind a whole snapshot.
 const SYNC_EVERY_BYTES: u64 = 8 << 20;
 
 /// Writes a snapshot incrementally. Dropping it before [`SnapshotWriter::finish`] removes the temporary file.
@@ -33,7 +33,7 @@ pub struct SnapshotWriter {
     /// Bytes written to the file so far, excluding `buffer`.
     written_bytes: u64,
     buffer: Vec<u8>,
-    /// Running checksum of the current chunk, the unit in which content is checksummed (see `layout`).
+    /// Running checksum of the current chunk. Each `CHUNK_BYTES` of content has its own checksum.
     chunk_crc: u32,
     /// Running checksum of all chunk checksums, for the footer.
     total_crc: u32,

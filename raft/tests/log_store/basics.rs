@@ -1,4 +1,4 @@
-//! Log behaviour in the absence of faults.
+//! Tests of the Raft log store on a disk that returns no errors.
 
 use futures_util::TryStreamExt;
 use openraft::storage::{RaftLogReader, RaftLogStorage};
@@ -175,7 +175,7 @@ async fn evicted_entries_are_read_from_segments() {
         append_and_sync(&mut shard1, entries(1, index..index + 1, 1000)).await.unwrap();
         append_and_sync(&mut shard2, entries(2, index..index + 1, 100)).await.unwrap();
     }
-    // The writer evicts after it has acknowledged the append.
+    // Wait, because the log's writer evicts cached entries only after it has acknowledged the append.
     wait_until("the cache is within its limit", || log.stats().cached_bytes <= 20_000).await;
     assert_eq!(read_all_entries(&mut shard1).await, entries(1, 0..200, 1000));
     assert_eq!(read_all_entries(&mut shard2).await, entries(2, 0..200, 100));

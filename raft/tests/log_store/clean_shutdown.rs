@@ -1,5 +1,6 @@
-//! Tests of the clean shutdown marker, a file that records where the log ended. No frame (batch of records)
-//! can be torn after a clean shutdown, so a log that does not end at the recorded position must fail to open.
+//! Tests the clean shutdown marker, a file that records where the log ended. A clean shutdown leaves no frame
+//! (batch of records) partly written. So if the log does not end at the recorded position, it must fail to
+//! open.
 
 use std::path::PathBuf;
 
@@ -104,7 +105,7 @@ async fn missing_last_segment_fails_open() {
     assert!(matches!(&error, Error::Corrupt { path, .. } if *path == last_segment), "{error}");
 }
 
-/// Simulates an older version that appends to the log without removing the marker.
+/// Simulates an older release of the server, which appends to the log without removing the marker.
 #[tokio::test]
 async fn frames_after_marker_fail_open() {
     for is_torn in [false, true] {

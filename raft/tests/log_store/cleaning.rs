@@ -49,8 +49,8 @@ async fn real_disk_rotates_frees_and_detects_corruption() {
 
     let oldest = RealDisk.list(&dir).unwrap().into_iter().find(|name| name.ends_with(".log")).unwrap();
     assert_ne!(oldest, "00000000000000000001.log");
-    // Damage the first page of the first frame (batch of records). That frame has no second page if it holds
-    // only a purge record.
+    // Offset 5000 is in the first 4 KiB page of the first frame (batch of records). A later offset could miss
+    // that frame, which is only one page long if it holds just a purge record.
     RealDisk.open(&dir.join(&oldest)).unwrap().write_at(5000, b"damage").unwrap();
     let error = open().err().unwrap().to_string();
     assert!(error.contains(&oldest) && error.contains("byte 4096"), "{error}");

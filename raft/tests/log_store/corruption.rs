@@ -1,5 +1,6 @@
-//! Corruption after a process kill. A torn final frame (batch of records) is discarded. Earlier corruption
-//! makes opening fail with an error that names the file and offset.
+//! Tests opening a Raft log that was corrupted after its process was killed. If the last frame (batch of
+//! records) is damaged, it counts as a torn write and is discarded. Damage anywhere earlier makes opening
+//! fail with an error that names the file and offset.
 
 use raft::disk::{Disk, SimDisk};
 use raft::log::{Error, Options, WriteMode};
@@ -61,7 +62,7 @@ async fn corrupt_last_frame_is_discarded() {
         let disk = killed_log_disk().await;
         disk.flip_bit(segment, offset, 0);
         assert_eq!(recovered_entry_count(&disk).await, 39, "{offset}");
-        // The frame that overwrites the torn frame must survive, and must not be mistaken for the torn frame.
+        // The next append overwrites the damaged frame. The new frame must survive when the log is reopened.
         let log = open_log(&disk, WriteMode::Caller).unwrap();
         append_and_sync(&mut shard_log(&log, 1), entries(2, 39..40, 10)).await.unwrap();
         drop(log);
@@ -84,8 +85,8 @@ async fn missing_segment_fails_open() {
     }
 }
 
-/// The high-water mark file records the number of the newest segment, in two copies (slots). The log opens if
-/// one copy is corrupt, but not if both are.
+/// The high-water mark file (named `made`) records the number of the newest segment, in two copies (slots).
+/// The log opens if one copy is corrupt, but not if both are.
 #[tokio::test]
 async fn high_water_mark_survives_one_corrupt_slot_but_not_two() {
     let high_water_mark = log_dir().join("made");

@@ -1,5 +1,5 @@
-//! Seeded crash tests: run random operations, crash at a random point, and check the recovered state against
-//! a model.
+//! Seeded crash tests of the Raft log store. They run random operations, crash at a random point, and check
+//! the recovered state against a model.
 //!
 //! The model records each shard's state after every step. The recovered state must be one of the recorded
 //! states, and no older than the last acknowledged state. This shows that no acknowledged write is lost,
@@ -46,12 +46,13 @@ impl fmt::Display for ShardModel {
     }
 }
 
-/// A shard's state after each step. Recovery must not return a state older than `states[acknowledged]`.
+/// A shard's state after each step. Recovery must not return a state older than `states[acknowledged_index]`.
 #[derive(Default)]
 struct ShardHistory {
     states: Vec<ShardModel>,
     acknowledged_index: usize,
-    /// The last saved commit index, which may not be queued for writing yet.
+    /// The log id last passed to `save_committed`. The log writes it lazily, so it may not be in `states`
+    /// yet.
     committed: Option<LogId>,
 }
 
@@ -250,8 +251,8 @@ impl CrashTestRun {
         }
     }
 
-    /// Records that closing writes each shard's commit index. The step is not acknowledged, because a log
-    /// that has failed writes nothing on close.
+    /// Records that closing the log writes each shard's commit index. The step does not count as
+    /// acknowledged, because a log that has failed writes nothing on close.
     fn record_close(&mut self) {
         for history in self.shards.values_mut() {
             history.record_step(|_| {});
@@ -303,7 +304,7 @@ async fn run_seed(seed: u64, write_mode: WriteMode) -> Result<Coverage, String> 
     Ok(run.coverage)
 }
 
-/// Returns the seed range from `LOG_CRASH_SEEDS=first..last`, or `default` if it is unset.
+/// Returns the seed range from `LOG_CRASH_SEEDS=first..last`, or `default` if the variable is unset.
 fn seed_range(default: std::ops::Range<u64>) -> std::ops::Range<u64> {
     let Ok(range) = std::env::var("LOG_CRASH_SEEDS") else { return default };
     let (first, last) = range.split_once("..").expect("LOG_CRASH_SEEDS must have the form first..last");

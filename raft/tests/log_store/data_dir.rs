@@ -1,4 +1,5 @@
-//! A data directory belongs to one node of one cluster, and to one process at a time.
+//! Tests that a data directory belongs to one node of one cluster, is used by one process at a time, and
+//! cannot be opened if it is damaged.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Contract tests for the real and simulated disks, and tests of the simulated disk's fault injection.
+//! Tests that the real and the simulated disk behave alike, and tests the simulated disk's fault injection.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -32,7 +32,7 @@ fn check_contract(disk: &dyn Disk, dir: &Path) {
     assert_eq!(&bytes, b"\0\0tail");
     assert_eq!(file.read_at(99_997, &mut bytes).unwrap_err().kind(), ErrorKind::UnexpectedEof);
 
-    // Whole blocks may use direct I/O, so cover aligned and unaligned offsets, lengths and buffer addresses.
+    // Writes of whole blocks may use direct I/O, so test aligned and unaligned offsets, lengths and buffers.
     let bytes: Vec<u8> = (0..=250).cycle().take(600_000).collect();
     for (offset, from, length) in
         [(0, 1, 300_000), (8_192, 7, 8_192), (100, 0, 20_000), (4_096, 3, 599_990), (0, 5, 4_096)]

@@ -1,4 +1,5 @@
-//! Disk failures: every waiter receives an error, the fatal hook runs once, and acknowledged writes survive.
+//! Tests the Raft log on a failing disk. Every pending append must fail, the `on_fatal` hook must run once,
+//! and acknowledged writes must survive.
 
 use std::io;
 use std::path::Path;
@@ -29,7 +30,8 @@ async fn failed_sync_fails_log_and_calls_hook_once() {
         assert_eq!(messages.len(), 1, "{messages:?}");
         assert!(messages[0].contains("syncing /node/log/00000000000000000001.log failed"), "{messages:?}");
 
-        // The page cache still holds the failed frame. Recovery may return it, but then it must be durable.
+        // The write whose sync failed is still in the page cache. If recovery returns that entry, the entry
+        // must also survive the crash that follows.
         disk.kill();
         let log = open_log(&disk, write_mode).unwrap();
         let recovered = read_all_entries(&mut shard_log(&log, 1)).await;
@@ -106,7 +108,7 @@ async fn allocation_error_is_published_early_and_clears() {
     }
     let reason = allocation_error.wait_for(Option::is_some).await.unwrap().clone().unwrap();
     assert!(reason.contains("cannot allocate"), "{reason}");
-    // Most of the segment is still free: it has 16 pages and each entry uses two.
+    // Appends still succeed, because the current segment has room: it has 16 pages and each entry uses two.
     for _ in 0..5 {
         append_and_sync(&mut shard1, entries(1, written..written + 1, 5000)).await.unwrap();
         written += 1;

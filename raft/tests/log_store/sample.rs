@@ -32,7 +32,8 @@ fn expected_entries() -> Vec<Entry> {
     ]
 }
 
-/// Returns the golden shutdown marker for the sample log. `WRITE_SAMPLES=1` creates it if it is missing.
+/// Returns the golden copy of the marker file that the log writes on a clean shutdown. If the golden file is
+/// missing, run with `WRITE_SAMPLES=1` to create it.
 fn marker_sample(disk: &SimDisk) -> Vec<u8> {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/samples/closed-format-1.bin");
     if !path.exists() && std::env::var_os("WRITE_SAMPLES").is_some() {
@@ -83,7 +84,8 @@ async fn reads_and_enforces_format_1_marker() {
     assert!(open_log(&disk, WriteMode::Caller).is_err());
 }
 
-/// Run manually for a new format, after incrementing the format version and updating the sample's file name.
+/// Writes the golden log file. To add a format, increment the format version, change the file name in
+/// `sample_path`, and run this test manually.
 #[tokio::test]
 #[ignore = "writes a sample into the source tree"]
 async fn write_sample() {

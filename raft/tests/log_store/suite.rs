@@ -75,7 +75,8 @@ impl RaftSnapshotBuilder<RaftTypes> for StubStateMachine {
     }
 }
 
-/// Gives each test an empty shard. If `should_reopen` is set, the log is first written to, closed and reopened.
+/// Gives each test an empty log for one shard. If `should_reopen` is set, the builder first writes entries of
+/// another shard to the shared write-ahead log, then closes and reopens it.
 struct TestStoreBuilder {
     disk: Arc<dyn Disk>,
     dir: tempfile::TempDir,

@@ -1,4 +1,5 @@
-//! Fixtures for the log tests: small logs on simulated disks, entry builders and inspection functions.
+//! Fixtures for the write-ahead log tests: small logs on simulated disks, entry builders and inspection
+//! functions.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -112,7 +113,6 @@ pub(crate) async fn start_append(log: &mut ShardLog, entries: Vec<Entry>) -> io:
     Ok(synced)
 }
 
-/// Appends and waits for the sync.
 pub(crate) async fn append_and_sync(log: &mut ShardLog, entries: Vec<Entry>) -> io::Result<()> {
     start_append(log, entries).await?.await.expect("sync callback always runs")
 }
@@ -159,7 +159,8 @@ pub(crate) fn segment_paths(disk: &SimDisk) -> Vec<PathBuf> {
     disk.files().into_iter().filter(|path| path.extension().is_some_and(|suffix| suffix == "log")).collect()
 }
 
-/// Returns the offset and length of every frame in a segment, identified by its magic bytes only.
+/// Returns the offset and length of every frame in a segment. Finds frames by their magic bytes, without
+/// verifying checksums.
 pub(crate) fn frame_positions(disk: &SimDisk, segment: &Path) -> Vec<(usize, usize)> {
     let bytes = disk.contents(segment);
     let is_frame = |offset: &usize| bytes[*offset..].starts_with(b"FRAM");

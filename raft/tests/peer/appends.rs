@@ -24,7 +24,7 @@ use crate::support::{TEST_TIMEOUT, peer_options, wait_until};
 
 type AppendResponses<'a> = BoxStream<'a, Result<StreamAppendResult<RaftTypes>, RPCError<RaftTypes>>>;
 
-/// Returns a stream of the appends that the test sends on the channel.
+/// Returns a channel's sender, and a stream that yields the appends sent through it.
 fn append_channel() -> (mpsc::UnboundedSender<AppendEntriesRequest<RaftTypes>>, AppendInputStream) {
     let (sender, mut receiver) = mpsc::unbounded_channel();
     (sender, stream::poll_fn(move |context| receiver.poll_recv(context)).boxed())
@@ -84,7 +84,8 @@ async fn response_waits_for_later_append_with_same_last_entry() {
     let (leader, input) = append_channel();
     let mut responses = network.stream_append(input, rpc_option()).await.unwrap();
     leader.send(append_request(0..1, 10)).unwrap();
-    // Wait out the coalescing delay, so that the commit-only append is sent immediately.
+    // An append that only carries a commit index is held back if it closely follows another append. Wait long
+    // enough for the next one to be sent immediately.
     assert!(timeout(Duration::from_millis(20), responses.next()).await.is_err(), "nothing is durable yet");
     leader.send(commit_only_append()).unwrap();
     leader.send(append_request(1..2, 10)).unwrap();
@@ -138,7 +139,8 @@ async fn deferred_commit_is_sent_after_earlier_response() {
 #[tokio::test]
 async fn appends_to_follower_outside_quorum_are_delayed() {
     let pair = FollowerFixture::start().await;
-    // The shard id is odd, so node 3 precedes the follower in the failover order and completes the quorum.
+    // The order of a leader's successors rotates with the shard id. For this odd id, node 3 comes first, so
+    // the leader forms its quorum with node 3 and may delay appends to `FOLLOWER`.
     let members = [LEADER, FOLLOWER, FOLLOWER + 1].map(|node| (node, String::new()));
     let membership = SharedMembership::new(Members::from_config(members.into()));
     let mut network = NetworkFactory::<MemorySnapshot>::new(pair.peers.clone(), HOSTED_SHARD, membership)

@@ -68,7 +68,7 @@ async fn concurrent_calls_share_one_connection() {
 #[tokio::test]
 async fn deadline_cancels_caller_and_handler() {
     let (server, handler, peers) = start_server_and_client().await;
-    // A deadline that expires while connecting gives a different error.
+    // Connect first, because a deadline that expires while connecting gives a different error.
     call_node_2(&peers, ECHO_CALL).await.unwrap();
     let error = peers.call(2, 0, NEVER_ANSWERED_CALL, Bytes::new(), deadline_in_ms(100)).await.unwrap_err();
     assert!(matches!(
@@ -292,8 +292,10 @@ async fn shutdown_stops_calls_and_listener() {
     timeout(TEST_TIMEOUT, idle.shutdown()).await.unwrap();
 }
 
-/// Node 1 uses `call_via_temporary_connection` on node 2, which belongs to another cluster of the same name. That cluster has its
-/// own node 1. Node 2 must not register the caller, and its later rejection must not evict the caller.
+/// Two clusters have the same name, and each has a node 1. Node 1 of the first cluster calls node 2 of the
+/// second over a temporary connection. Node 2 must not record the caller as its own node 1. Once node 2 has
+/// met its own node 1, it rejects the caller. The caller must not treat that as eviction from its own
+/// cluster.
 #[tokio::test]
 async fn temporary_connection_to_another_cluster_has_no_effect() {
     let (server, _) = start_server(peer_options(2), ANY_PORT).await;
@@ -323,8 +325,9 @@ async fn temporary_connection_to_another_cluster_has_no_effect() {
     server.shutdown().await;
 }
 
-/// A node that is waiting to join the cluster connects with three different data directories in turn. A call
-/// does not tie the node's id to a directory, but a Raft message does.
+/// A node that is waiting to join the cluster connects three times, each time with a different data
+/// directory. The server ties the node's id to a directory at the first Raft message, but not at an
+/// application call.
 #[tokio::test]
 async fn waiting_node_is_registered_at_its_first_raft_message() {
     let (server, _) = start_server(peer_options(2), ANY_PORT).await;

@@ -1,4 +1,4 @@
-//! A three-node openraft cluster that uses the transport over loopback.
+//! Tests of a three-node openraft cluster that uses this crate's peer transport over loopback.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

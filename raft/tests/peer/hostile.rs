@@ -1,4 +1,4 @@
-//! On invalid or abusive input, a node closes the connection and keeps serving other peers.
+//! Tests that a node closes a connection that sends invalid or abusive input, and keeps serving other peers.
 
 use std::time::Duration;
 
@@ -47,8 +47,8 @@ async fn random_bytes_instead_of_hello_are_rejected() {
     for seed in 0..200 {
         let bytes = SeededRng(seed).next_bytes(400);
         let mut stream = connect(&server).await;
-        // If the bytes look like the start of a frame, the server waits until the hello timeout. EOF avoids
-        // that.
+        // If the bytes look like the start of a frame, the server waits for the rest until its handshake
+        // timeout. Shutting down the write side ends that wait early.
         stream.write_all(&bytes).await.ok();
         stream.shutdown().await.ok();
         assert!(is_closed_by_peer(&mut stream).await, "seed {seed}: {bytes:?}");

@@ -1,4 +1,4 @@
-//! Tests of the peer transport: calls, openraft integration, hostile peers and TLS.
+//! Tests of the network transport between nodes: calls, openraft integration, hostile peers and TLS.
 //!
 //! They share one binary because each binary that uses openraft is slow to compile.
 #![allow(clippy::unwrap_used, reason = "tests may panic")]

@@ -1,4 +1,5 @@
-//! The openraft network implementation against one real follower, with the test acting as the leader.
+//! Tests this crate's implementation of openraft's network traits. Each test acts as the leader of one real
+//! follower.
 
 use std::future::pending;
 use std::io;
@@ -139,7 +140,7 @@ async fn append_stream_backs_off_while_node_is_down_then_recovers() {
     node.stop().await;
 }
 
-/// A snapshot whose second chunk never finishes reading.
+/// A snapshot for which every read after the first chunk hangs.
 struct StalledSnapshot;
 
 impl SnapshotSource for StalledSnapshot {

@@ -1,4 +1,4 @@
-//! Mutual TLS between nodes. An unauthenticated peer receives no protocol data.
+//! Tests mutual TLS between nodes. An unauthenticated peer must receive no protocol data.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -18,7 +18,7 @@ use crate::support::raw_frames::{capture_hello_bytes, write_and_await_close};
 use crate::support::tls_probe::{probe_as_client, probe_as_server};
 use crate::support::{CALL_TIMEOUT_MS, deadline_in_ms, peer_options, wait_until};
 
-/// Bytes that every hello contains.
+/// Bytes that appear in every hello, the message with which a node identifies itself on a new connection.
 const HELLO_MAGIC: &[u8] = b"flashpee";
 
 fn contains_bytes(bytes: &[u8], needle: &[u8]) -> bool {
@@ -147,7 +147,7 @@ async fn rejected_certificate_is_reported_to_client() {
     server.shutdown().await;
 }
 
-/// Connects from a second loopback address.
+/// Connects from 127.0.0.2, so that the server sees a different source address than for the other clients.
 async fn connect_from_other_ip(server: SocketAddr) -> TcpStream {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind("127.0.0.2:0".parse().unwrap()).unwrap();

@@ -18,10 +18,11 @@ pub(super) type DeliveryReport = (usize, Option<Code>);
 const PRODUCER_SETTINGS: [(&str, &str); 12] = [
     ("enable.idempotence", "true"),
     ("acks", "all"),
-    // By default, librdkafka continues with a partition's later messages after the broker refuses a message.
+    // Stop after the broker refuses a message. By default, librdkafka would send the partition's later
+    // messages and leave a gap.
     ("enable.gapless.guarantee", "true"),
-    // No timeout per message, because an expired message would leave a gap too. After a timeout, the caller
-    // discards the whole client instead.
+    // Messages never expire, because an expired message would leave a gap too. The caller has its own send
+    // timeout, after which it discards the whole client.
     ("message.timeout.ms", "0"),
     // Maps keys to the same partitions as the Java client does.
     ("partitioner", "murmur2_random"),
@@ -33,7 +34,8 @@ const PRODUCER_SETTINGS: [(&str, &str); 12] = [
     ("batch.size", "131072"),
     // Larger than any event, so that only the broker's size limit applies. The operator can raise that limit.
     ("message.max.bytes", "16777216"),
-    // The next two timeouts are shorter than the send timeout, so that a failed send can name the cause.
+    // The next two timeouts are shorter than the caller's send timeout, so that librdkafka reports the cause
+    // of a failure before the caller gives up.
     ("topic.metadata.propagation.max.ms", "5000"),
     ("socket.connection.setup.timeout.ms", "8000"),
     ("socket.keepalive.enable", "true"),
@@ -58,7 +60,8 @@ pub(super) fn create(client_id: &str, options: &Options) -> Result<KafkaClient, 
     if let Some(tls) = &options.tls {
         for (key, path) in [("ca", &tls.ca), ("certificate", &tls.certificate), ("key", &tls.key)] {
             let Some(path) = path else { continue };
-            // OpenSSL's error for an unreadable file does not name it.
+            // Open the file here first, because OpenSSL's error for an unreadable file does not name the
+            // file.
             std::fs::File::open(path).map_err(|error| {
                 SendError::Refused(format!(
                     "cannot read {} ({error}); check the sink's `{key}`",
@@ -76,7 +79,8 @@ pub(super) fn create(client_id: &str, options: &Options) -> Result<KafkaClient, 
     }
     config.create_with_context(CallbackContext { brokers, connection_error: Mutex::default() }).map_err(|error| {
         let reason = match error {
-            // The text of this variant includes the value, which may be the password.
+            // Use only the reason. The full text of `ClientConfig` includes the setting's value, which may be
+            // the password.
             KafkaError::ClientConfig(_, reason, ..) | KafkaError::ClientCreation(reason) => reason,
             error => error.to_string(),
         };
@@ -86,10 +90,11 @@ pub(super) fn create(client_id: &str, options: &Options) -> Result<KafkaClient, 
     })
 }
 
-/// Receives librdkafka's callbacks. It logs no errors, because the delivery loop logs each outage once.
+/// Receives librdkafka's callbacks. It does not log errors, because the task that sends events to Kafka
+/// already logs each outage once.
 pub(super) struct CallbackContext {
     brokers: String,
-    /// The latest connection error since a message was stored.
+    /// The latest connection error. It is cleared when the broker stores a message.
     connection_error: Mutex<Option<(Code, String)>>,
 }
 
@@ -105,17 +110,18 @@ impl ClientContext for CallbackContext {
     }
 
     fn error(&self, error: KafkaError, reason: &str) {
-        // Without the timings at its end, the text is the same for each retry.
+        // Strip librdkafka's " (after 5ms ...)" suffix, so that the text is the same for each retry.
         let reason = reason.rsplit_once(" (after ").map_or(reason, |(reason, _)| reason);
         let (code, reason) = match error.rdkafka_error_code().unwrap_or(Code::Unknown) {
             Code::AllBrokersDown => (Code::AllBrokersDown, format!("no response from {}", self.brokers)),
-            // In TLS 1.3 the broker refuses a client certificate after the handshake, which is a transport
-            // error.
+            // In TLS 1.3, the broker refuses a client certificate only after the handshake, so librdkafka
+            // reports a transport error. Treat it as a TLS error.
             _ if reason.contains("SSL alert") => (Code::SSL, reason.to_owned()),
             code => (code, reason.to_owned()),
         };
         let mut latest = self.connection_error();
-        // A refused handshake explains more than the disconnections that follow it.
+        // Keep the most informative error: a failed login or TLS handshake explains more than the
+        // disconnections that follow it.
         let rank = |code| match code {
             Code::AllBrokersDown => 0,
             Code::Authentication | Code::SSL => 2,
@@ -137,7 +143,7 @@ impl ProducerContext for CallbackContext {
         if error.is_none() {
             *self.connection_error() = None;
         }
-        // The channel has room for every report, so this fails only if the sender stopped waiting.
+        // The channel has room for every report, so this fails only if the receiver was dropped.
         let _ = reports.try_send((index, error));
     }
 }
@@ -182,7 +188,8 @@ pub(super) fn timeout_error(client: &KafkaClient, message: &Message<'_>) -> Send
     connection_error(client).unwrap_or_else(unacknowledged)
 }
 
-/// Explains the latest failure to connect, if there was one since a message was stored.
+/// Explains the latest connection error. Returns `None` if there was none since the broker last stored a
+/// message.
 pub(super) fn connection_error(client: &KafkaClient) -> Option<SendError> {
     Some(match client.context().connection_error().as_ref()? {
         (Code::Authentication, reason) => SendError::Refused(format!(

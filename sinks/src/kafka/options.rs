@@ -25,8 +25,9 @@ pub const EVENT_TYPES: [&str; 12] = [
     "draw_loss",
 ];
 
-/// The event types that are sent only if a topic is configured for them. A default topic might not exist on
-/// the broker, which would stop a sink whose operator does not expect these events.
+/// The event types that have no default topic, so they are sent only if a topic is configured for them. An
+/// operator who does not expect these events would not have created their topics, and a missing topic stops
+/// the sink.
 const OPT_IN_EVENT_TYPES: [&str; 4] = ["admission", "offer", "draw_win", "draw_loss"];
 
 /// Kafka's limit on the length of a topic name.
@@ -36,8 +37,8 @@ const TOPIC_CHARS_MAX: usize = 249;
 pub struct Options {
     /// Bootstrap addresses, each `HOST` or `HOST:PORT`.
     pub brokers: Vec<String>,
-    /// The topic for each of the [`EVENT_TYPES`] to send. If the map is empty, every type that has a default topic
-    /// is sent to that topic.
+    /// The topic for each of the [`EVENT_TYPES`] to send. If the map is empty, every type that has a default
+    /// topic is sent to that topic.
     pub topics: BTreeMap<String, String>,
     pub tls: Option<TlsFiles>,
     pub sasl: Option<SaslCredentials>,
@@ -112,7 +113,7 @@ pub struct InvalidOptions {
 }
 
 impl Options {
-    /// Checks everything that needs neither a file nor a broker.
+    /// Runs the checks that do not require reading a file or contacting a broker.
     pub fn validate(&self) -> Result<(), InvalidOptions> {
         let invalid = |key, message: &str| Err(InvalidOptions { key, message: message.to_owned() });
         if self.broker_addresses().next().is_none() {

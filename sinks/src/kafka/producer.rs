@@ -15,9 +15,9 @@ use super::Options;
 use super::client::{self, KafkaClient};
 
 const SEND_TIMEOUT: Duration = Duration::from_secs(10);
-/// Interval between retries while librdkafka's queue is full. It has no notification for free space.
+/// Interval between retries while librdkafka's queue is full. librdkafka does not signal free space.
 const QUEUE_POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// Timeout of each blocking call in [`Producer::check`].
+/// Timeout of each blocking call in [`Producer::check_connection`].
 const CHECK_CALL_TIMEOUT: Duration = Duration::from_millis(200);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -83,9 +83,9 @@ impl Producer {
         messages: &[Message<'_>],
         stored: &mut BTreeSet<usize>,
     ) -> Result<(), SendError> {
-        // After refusing a record batch, the broker also refuses the later batches, which preserves the
-        // order. But it does so only in a partition where it has already stored a message from this client.
-        // So the first message of each key must succeed before the rest are sent.
+        // Send the first message of each key, and send the rest only after those have succeeded. Normally the
+        // broker preserves order by refusing all record batches that follow a refused one. But it does so
+        // only in a partition where it has already stored a message from this client.
         let mut keys = HashSet::new();
         let (first, rest): (Vec<usize>, Vec<usize>) = (0..messages.len())
             .filter(|index| !stored.contains(index))
@@ -211,7 +211,8 @@ impl Drop for SendAttempt<'_> {
     }
 }
 
-/// A client that closes on its own thread, because closing waits for any name lookup in progress.
+/// A Kafka client. Dropping it closes the client on a new thread, because closing waits for any DNS lookup in
+/// progress.
 struct Connection(Option<(KafkaClient, std::sync::mpsc::Sender<Infallible>)>);
 
 impl Connection {

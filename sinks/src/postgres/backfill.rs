@@ -1,8 +1,9 @@
 //! Backfill: copies a shard's current state and its archive of old orders to PostgreSQL, in many small
 //! transactions.
 //!
-//! During a backfill, the shard's cursor has no sequence number, so no events are applied, and an interrupted
-//! backfill starts again. Only the backfill that began last may write.
+//! PostgreSQL holds a cursor for each shard: the sequence number of the last event applied to the tables. A
+//! backfill clears that number until it finishes. No events are applied meanwhile, and an interrupted
+//! backfill starts again. If backfills overlap, only the newest may write.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,12 +21,12 @@ use super::{Error, rows};
 const ROWS_PER_TRANSACTION: usize = 1_000;
 const ROWS_PER_SCAN: usize = 10_000;
 
-/// The local replica of the shard that is being written.
+/// Reads the local replica of the shard that is being copied to PostgreSQL.
 pub trait ReplicaReader: Sync {
     fn snapshot(&self) -> impl Future<Output = Result<StateSnapshot, Error>> + Send;
 
-    /// Reads the orders of `file`, except those that have returned to the shard's memory. Erased buyers are
-    /// redacted.
+    /// Reads the orders of `file`, except those that were moved back into the shard's memory. The personal
+    /// data of the buyers in `erasures` is removed.
     fn read_archive_file(
         &self,
         file: &ArchiveFile,
@@ -76,7 +77,8 @@ struct Backfill<'a> {
 }
 
 impl Backfill<'_> {
-    /// Begins a transaction that writes the state as of the event `sequence`.
+    /// Begins a transaction for writing rows that reflect the events up to `sequence`. Fails if a newer
+    /// backfill has started.
     async fn begin_transaction(&self, sequence: u64) -> Result<(Transaction<'_>, ShardCursor), Error> {
         let transaction = self.database.begin().await?;
         let stored = ShardCursor::lock(&transaction, self.writer, self.shard).await?;
@@ -134,8 +136,8 @@ impl Backfill<'_> {
         let (sender, mut receiver) = mpsc::channel(1);
         // The thread ends early if the receiver is dropped.
         let producer = spawn_blocking(move || {
-            // If a product's stock is split over shards (lanes), only lane 0 writes the product's row,
-            // because it has the whole product's settings and total stock.
+            // A product's stock can be split into lanes, one per shard. Only the shard with lane 0 writes the
+            // product's row, because only that lane has the product's settings and total stock.
             let products =
                 snapshot.product_views().filter_map(|view| engine::lanes::merge_lane_views([&view]));
             upsert_statements(&cluster, shard, sequence, products)
@@ -150,8 +152,9 @@ impl Backfill<'_> {
         producer.await.map_err(interrupted_error)
     }
 
-    /// Clears erased buyers from the rows that were not rewritten, such as old reservations. The cluster
-    /// keeps only hashes of erased buyers, so each row's buyer must be looked up.
+    /// Removes erased buyers' personal data from the rows that this backfill did not overwrite, such as old
+    /// reservations. The shard keeps only hashes of erased buyers' ids, so every such row must be read and
+    /// checked.
     async fn apply_missed_erasures(
         &self,
         table: &str,
@@ -184,8 +187,9 @@ impl Backfill<'_> {
         }
     }
 
-    /// Marks open reservations as paid or expired if the shard no longer has them. They ended over a day ago,
-    /// and the sink missed those events.
+    /// Marks reservations as paid or expired if PostgreSQL shows them as open but the shard no longer has
+    /// them. The shard deletes a reservation a day after it ends, so PostgreSQL must have missed the final
+    /// event.
     async fn finalize_missed_reservations(&self, sequence: u64) -> Result<(), Error> {
         let update = Statement::new(format!(
             "WITH ended AS (
@@ -211,7 +215,7 @@ impl Backfill<'_> {
     }
 }
 
-/// Lazily turns `views` into statements of [`ROWS_PER_TRANSACTION`] rows.
+/// Lazily turns `views` into upsert statements of up to [`ROWS_PER_TRANSACTION`] rows each.
 fn upsert_statements<R: TableRow>(
     cluster: &str,
     shard: ShardId,

@@ -1,6 +1,8 @@
-//! Pooled connections, and transactions with a deadline.
+//! Pooled PostgreSQL connections for the sink (the writer that copies events to a database), and transactions
+//! with a deadline.
 //!
-//! Statements are unnamed and settings end with their transaction, so that transaction poolers work.
+//! A pooler such as PgBouncer may run each transaction on a different connection. To support that, this
+//! module uses no named prepared statements, and its settings last for one transaction only.
 
 use std::time::Duration;
 
@@ -14,11 +16,12 @@ use super::{Error, Options, tls};
 
 const CONNECTIONS_MAX: usize = 4;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The time after which the client gives up on a transaction. Keep the two 30s values in the SQL below equal
-/// to it.
+/// The time after which the client gives up on a transaction. The `30s` values in [`BEGIN_TRANSACTION`] and
+/// [`END_ABANDONED_TRANSACTIONS`] must equal it.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(30);
-/// Begins a transaction. The idle timeout is shorter than the lock timeout, so the server ends the
-/// transaction of a frozen leader before the next leader gives up waiting for its locks.
+/// Begins a transaction. A shard's Raft leader writes its events, and may freeze while it holds locks. The
+/// idle timeout is shorter than the lock timeout, so PostgreSQL ends the frozen leader's transaction before
+/// the next leader gives up waiting for those locks.
 const BEGIN_TRANSACTION: &str = "BEGIN ISOLATION LEVEL READ COMMITTED;
     SET LOCAL application_name = 'flashsale sink';
     SET LOCAL idle_in_transaction_session_timeout = '5s';
@@ -56,7 +59,8 @@ impl Statement {
     }
 }
 
-/// Converts `number` to a PostgreSQL `bigint`. The engine's limits keep all amounts and counts in range.
+/// Converts `number` to a PostgreSQL `bigint`. It saturates, but `engine::limits` keeps all amounts and
+/// counts in range.
 pub(super) fn to_bigint(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
@@ -94,8 +98,8 @@ impl Database {
     }
 }
 
-/// An open transaction. Dropping it without a commit closes the connection, whose state is unknown, and the
-/// server rolls back.
+/// An open transaction. Dropping it without a commit closes the connection, because the connection's state is
+/// unknown. PostgreSQL then rolls the transaction back.
 pub(super) struct Transaction<'a> {
     database: &'a Database,
     /// `None` only after the commit.
@@ -110,7 +114,8 @@ impl Transaction<'_> {
             parameters.map(|(value, sql_type)| (&**value as &(dyn ToSql + Sync), sql_type.clone())).collect();
         let result = self.with_deadline(self.client().query_typed(&statement.sql, &parameters)).await;
         if matches!(result, Err(Error::Locked)) {
-            // If this cleanup fails, the caller's retry hits the lock again and repeats it.
+            // End the abandoned transactions that may hold the lock. If that fails, the caller's retry hits
+            // the lock again and repeats this cleanup.
             let _ = self.execute_script(&format!("ROLLBACK; {END_ABANDONED_TRANSACTIONS}")).await;
         }
         result

@@ -1,4 +1,5 @@
-//! Records which sink may write to the schema, and how far each shard has been written.
+//! Records in PostgreSQL which sink may write to the `flashsale` schema, and up to which event each shard has
+//! been written. A sink is a configured export of a cluster's events.
 
 use engine::ShardId;
 use tokio_postgres::types::Type;
@@ -10,9 +11,9 @@ use super::{Error, EventPosition, schema};
 /// Identifies a sink and its cluster. Only one writer may write to a schema.
 #[derive(Clone, Debug)]
 pub struct WriterIdentity {
-    /// An id that is chosen at random for each new cluster, and kept by a restore.
+    /// A random id that is chosen for each new cluster. A cluster restored from a backup keeps it.
     pub cluster_origin_id: String,
-    /// The cluster's name, which a restore changes.
+    /// The cluster's name. A cluster restored from a backup has a new name.
     pub cluster: String,
     pub sink: String,
 }
@@ -57,19 +58,22 @@ impl WriterIdentity {
         Err(Error::Refused(format!("the PostgreSQL schema flashsale {conflict}")))
     }
 
-    /// Returns the value of the cursors' `history` column, which identifies the writer that a cursor belongs
-    /// to.
+    /// Returns the id that marks a cursor as this writer's. It is stored in the `history` column of
+    /// `flashsale.cursors`.
     fn cursor_owner_id(&self) -> String {
         format!("{}/{}/{}", self.cluster_origin_id, self.cluster, self.sink)
     }
 }
 
-/// A row of `flashsale.cursors`. The first migration describes the fields.
+/// How far one shard's events have been written: a row of `flashsale.cursors`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ShardCursor {
+    /// The last event written. `None` until a backfill (a full copy of the shard's state) is complete.
     pub(super) sequence: Option<u64>,
+    /// The newest event that any row reflects. Replaying older events does not lower it.
     pub(super) newest_sequence: u64,
     pub(super) replay_count: u32,
+    /// Identifies the only backfill that may write.
     pub(super) backfill_id: Option<i64>,
 }
 
@@ -121,9 +125,9 @@ impl ShardCursor {
         (self.sequence, self.replay_count) == (Some(position.sequence), position.replay_count)
     }
 
-    /// Fails if the rows reflect events after `sequence`, the last event that the local replica has applied.
-    /// Such a stale replica may not know that a buyer was erased, so it must neither backfill nor move the
-    /// cursor back.
+    /// Fails if the database reflects events after `sequence`, the last event that the local replica has
+    /// applied. Such a stale replica may still have personal data that was since erased, so it must neither
+    /// backfill nor move the cursor back.
     pub(super) fn check_not_ahead_of(&self, sequence: u64) -> Result<(), Error> {
         if self.newest_sequence <= sequence {
             return Ok(());

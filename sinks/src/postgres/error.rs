@@ -1,4 +1,4 @@
-//! Turns the driver's errors into messages that name a remedy.
+//! Turns the PostgreSQL driver's errors into messages that tell the operator what to do.
 
 use std::error::Error as _;
 
@@ -22,7 +22,8 @@ pub enum Error {
          pg_stat_activity and end its transaction"
     )]
     Locked,
-    /// The stored cursor is not where the caller expected it. Call [`super::Sink::resume`] to continue.
+    /// The cursor stored in PostgreSQL (the last event written) is not where the caller expected it. Call
+    /// [`super::Sink::resume`] to continue.
     #[error("the cursor in PostgreSQL has moved")]
     CursorMoved,
 }
@@ -61,7 +62,7 @@ impl Error {
 
     fn from_connection(error: &tokio_postgres::Error, address: &str) -> Error {
         let cause = error.source().map_or_else(|| error.to_string(), |source| format!("{error}: {source}"));
-        // The driver does not expose the kind of an error.
+        // Match on the message text, because the driver does not expose the kind of an error.
         let remedy = if cause.contains("TLS") {
             "check sslmode and sslrootcert in the sink's url, and the server's certificate"
         } else if cause.starts_with("authentication") || cause.starts_with("invalid configuration") {

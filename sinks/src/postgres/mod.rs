@@ -1,7 +1,8 @@
 //! The PostgreSQL sink: a copy of products, reservations, orders and refunds in the schema `flashsale`.
 //!
-//! Every transaction that writes rows first locks and checks its shard's row in `flashsale.cursors`. Two
-//! leaders therefore cannot both apply a batch, and a commit with an unknown outcome can be retried.
+//! Each shard has a cursor: a row in `flashsale.cursors` that records the last applied event. Every
+//! transaction that writes rows first locks and checks the cursor. An old and a new shard leader therefore
+//! cannot both apply a batch, and a commit with an unknown outcome can be retried.
 
 mod backfill;
 mod connection;
@@ -34,7 +35,7 @@ pub struct EventPosition {
     pub shard: ShardId,
     /// The sequence number of the last delivered event.
     pub sequence: u64,
-    /// How often an operator has moved the cursor.
+    /// The number of times that an operator has moved the position, to replay or skip events.
     pub replay_count: u32,
 }
 
@@ -45,7 +46,7 @@ pub struct Sink {
 }
 
 impl Sink {
-    /// Reads the certificate files, and does not connect.
+    /// Reads the TLS certificate files, but does not connect to the database.
     pub fn new(options: &Options) -> Result<Sink, Error> {
         Ok(Sink {
             database: Database::new(options)?,
@@ -54,7 +55,7 @@ impl Sink {
     }
 
     /// Migrates the schema, backfills the shard if necessary, and returns the sequence number after which to
-    /// write. `acknowledged` is the position in the cluster's replicated state.
+    /// write. `acknowledged` is the position up to which the cluster has recorded the events as delivered.
     pub async fn resume(
         &self,
         writer: &WriterIdentity,
@@ -69,7 +70,7 @@ impl Sink {
         let stored = ShardCursor::lock(&transaction, writer, shard).await?.unwrap_or_default();
         stored.check_not_ahead_of(state.snapshot().await?.event_sequence())?;
         let resume_after = match stored.sequence {
-            // The operator skipped events, or the database lost commits.
+            // The database is behind, because an operator skipped events or commits were lost. Backfill it.
             Some(applied) if applied < sequence => None,
             applied if stored.replay_count == replay_count => applied,
             applied => applied.and(Some(sequence)).filter(|_| !is_full_replay),
@@ -88,8 +89,8 @@ impl Sink {
 
     /// Applies consecutive `events` and advances the cursor, in one transaction.
     ///
-    /// If events were missed, `events` is empty or does not directly follow `after`. Nothing is applied then,
-    /// and the next [`Sink::resume`] backfills instead.
+    /// If `events` is empty or does not directly follow `after`, some events were missed. Then nothing is
+    /// applied, and the next [`Sink::resume`] backfills the shard.
     pub async fn write(
         &self,
         writer: &WriterIdentity,
@@ -98,7 +99,8 @@ impl Sink {
     ) -> Result<(), Error> {
         let result = self.try_write(writer, after, events).await;
         if let Err(Error::MissingTable(_)) = result {
-            // If the whole schema was dropped, this re-creates it. Otherwise it fails and names the table.
+            // If the whole schema was dropped, the migration re-creates it. Otherwise the write fails with an
+            // error that names the missing table.
             let transaction = self.database.begin().await?;
             if schema::lock_and_migrate(&transaction, false).await? {
                 transaction.commit().await?;

@@ -1,4 +1,5 @@
-//! Parses a connection string. `tokio_postgres` parses most of it, but lacks libpq's certificate parameters.
+//! Parses a PostgreSQL connection string. `tokio_postgres` interprets most parameters. This module handles
+//! libpq's TLS certificate parameters, which `tokio_postgres` lacks.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -24,10 +25,10 @@ const DRIVER_PARAMETERS: [&str; 14] = [
     "load_balance_hosts",
     "target_session_attrs",
 ];
-/// Parameters that hosting providers add for other clients.
+/// Parameters that hosting providers put in connection strings for other client libraries, such as Prisma.
 const IGNORED_PARAMETERS: [&str; 5] = ["pgbouncer", "supa", "connection_limit", "pool_timeout", "schema"];
 
-/// A parsed connection string, in either of libpq's formats.
+/// A parsed connection string, given either as a URL or as `key=value` pairs.
 #[derive(Clone)]
 pub struct Options {
     pub(super) config: Box<Config>,
@@ -63,7 +64,7 @@ fn malformed_url() -> InvalidUrl {
 }
 
 impl Options {
-    /// Returns the hosts and ports, for messages.
+    /// Returns the hosts and ports, for use in log and error messages.
     pub(super) fn address(&self) -> String {
         let ports = self.config.get_ports();
         let addresses = self.config.get_hosts().iter().enumerate().map(|(index, host)| {
@@ -108,7 +109,8 @@ impl FromStr for Options {
             )));
         }
 
-        // Prisma's URLs contain `schema=public`. Accept that, although it does not affect the sink's tables.
+        // URLs made for Prisma contain `schema=public`. Accept that value, although the tables are always
+        // created in the schema `flashsale`.
         if find("schema").is_some_and(|schema| !["public", "flashsale"].contains(&schema)) {
             return Err(InvalidUrl(
                 "the tables are always in the schema flashsale; remove `schema`".to_owned(),
@@ -168,8 +170,8 @@ impl FromStr for Options {
 fn split_url(url: &str) -> Option<Vec<(String, String)>> {
     let (location, query) = url.split_once('?').unwrap_or((url, ""));
     let (authority, database) = location.split_once('/').unwrap_or((location, ""));
-    // An `@` here means that the password contains an unescaped slash. The rest of the password must not be
-    // mistaken for a database name and logged.
+    // An `@` in the database name means that the password contains an unescaped slash. Reject the URL, so
+    // that the rest of the password is not logged as a database name.
     if database.contains('@') {
         return None;
     }

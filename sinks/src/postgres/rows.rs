@@ -1,7 +1,8 @@
-//! Builds the statements that write rows: one for each table, with one array parameter for each column.
+//! Builds the SQL statements that write events to PostgreSQL. Each statement writes many rows of one table,
+//! and has one array parameter for each column.
 //!
-//! PostgreSQL cannot store NUL in text. No check is needed here, because the engine's text types and metadata
-//! reject NUL, even when they are decoded.
+//! PostgreSQL cannot store NUL in text. This module need not check for it, because the `engine` crate's text
+//! and metadata types reject NUL, even during decoding.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -20,7 +21,7 @@ const TIME_MAX: UnixMillis = UnixMillis(253_402_300_799_999);
 
 /// Returns the statements that apply `events`, in order.
 pub(super) fn statements_for_events(cluster: &str, shard: ShardId, events: &[Event]) -> Vec<Statement> {
-    // An event has its object's whole state, so only the last event for each row is written.
+    // An event carries the whole state of its object, so only the last event for each row is written.
     let (mut products, mut reservations) = (BTreeMap::new(), BTreeMap::new());
     let (mut orders, mut refunds) = (BTreeMap::new(), BTreeMap::new());
     let (mut totals, mut erasures) = (BTreeMap::<&str, _>::new(), BTreeMap::<&str, _>::new());
@@ -34,8 +35,8 @@ pub(super) fn statements_for_events(cluster: &str, shard: ShardId, events: &[Eve
             EventPayload::Return(view) => _ = orders.insert(view.order.id, (sequence, &view.order)),
             EventPayload::Refund(view) => _ = refunds.insert(view.id, (sequence, &**view)),
             EventPayload::Erasure(buyer) => _ = erasures.insert(buyer, sequence),
-            // Queues, waitlists and draws (lotteries) have no tables. A reservation that a waitlist or draw
-            // creates has its own event.
+            // Queues, waitlists and lottery draws have no tables. If a waitlist or draw creates a
+            // reservation, that reservation has its own event.
             EventPayload::WaitingList(_) => {}
         }
     }
@@ -50,9 +51,9 @@ pub(super) fn statements_for_events(cluster: &str, shard: ShardId, events: &[Eve
     writes.into_iter().chain(erasures).flatten().collect()
 }
 
-/// Returns a statement that writes `rows`, or `None` if there are no rows. Each row is a view with a distinct
-/// id, and the sequence number of the event that the view reflects. A stored row that reflects a later event
-/// is kept, which happens in a replay.
+/// Returns a statement that writes `rows`, or `None` if there are no rows. Each item is an event's sequence
+/// number and the object's state after that event. The objects must have distinct ids. A stored row from a
+/// later event is kept, so that replaying old events cannot overwrite it.
 pub(super) fn upsert_statement<'a, R: TableRow>(
     cluster: &str,
     shard: ShardId,
@@ -94,7 +95,8 @@ fn upsert_sql<R: TableRow>() -> String {
         };
         names += &format!(", {name}");
         values += &format!(", unnest(${parameter}){cast}");
-        // A cluster restored from a backup may not know of an erasure, and must not undo it.
+        // Never overwrite the data of an erased buyer. A cluster that was restored from an older backup may
+        // not know of the erasure, and would otherwise write the buyer's data back.
         updates += &if BUYER_TABLES.contains(&R::TABLE) && matches!(name, "buyer_id" | "metadata") {
             let erased = BuyerId::erased();
             format!(
@@ -112,7 +114,8 @@ fn upsert_sql<R: TableRow>() -> String {
     )
 }
 
-/// `totals` has the sequence number of each product's last adjustment, and the stock after it.
+/// Returns a statement that updates the total stock of products. `totals` maps each product id to the
+/// sequence number of its last stock adjustment and the total after that adjustment.
 fn total_stock_statement(totals: &BTreeMap<&str, (u64, u64)>) -> Option<Statement> {
     let update =
         "UPDATE flashsale.products AS stored SET total_stock = adjusted.total, sequence = adjusted.sequence
@@ -127,8 +130,9 @@ fn total_stock_statement(totals: &BTreeMap<&str, (u64, u64)>) -> Option<Statemen
 }
 
 /// Returns a statement that removes erased buyers' ids and metadata from `table`. `erasures` maps each buyer
-/// to the sequence number of the erasure, and only older rows are cleared. Rows that were written before the
-/// cluster was restored always count as older, because their sequence numbers are not comparable.
+/// to the sequence number of the erasure event, and only rows from earlier events are cleared. A row with
+/// another `cluster` value was written before a restore from backup. Its sequence number is not comparable,
+/// so it always counts as earlier.
 pub(super) fn erasure_statement(
     table: &str,
     cluster: &str,

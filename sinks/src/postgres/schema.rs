@@ -1,9 +1,9 @@
-//! Creates and migrates the schema.
+//! Creates and migrates the PostgreSQL schema to which products, reservations, orders and refunds are copied.
 
 use super::Error;
 use super::connection::{Statement, Transaction};
 
-/// The migrations. A migration's version is its position, from 1. Never change a released migration.
+/// A migration's version is its position in this list, starting at 1. Never change a released migration.
 const MIGRATIONS: [&str; 1] = [include_str!("migrations/0001_tables.sql")];
 const TABLES: [&str; 6] = ["writer", "cursors", "products", "reservations", "orders", "refunds"];
 /// The key of the advisory lock: "flashsal" in ASCII.
@@ -16,21 +16,22 @@ const CREATE_MIGRATIONS_TABLE: &str = "CREATE TABLE flashsale.migrations (
 pub(super) const SELECT_VERSION: &str = "SELECT coalesce(max(version), 0) FROM flashsale.migrations";
 
 /// Locks the schema until the transaction ends, applies pending migrations, and returns whether there were
-/// any. A dropped table is re-created only if `may_repair`, because the operator may prefer to restore it.
+/// any. A dropped table is re-created only if `may_repair` is set, because the operator may prefer to restore
+/// the table from a backup.
 pub(super) async fn lock_and_migrate(transaction: &Transaction<'_>, may_repair: bool) -> Result<bool, Error> {
     transaction
         .execute(&Statement::new(format!("SELECT pg_advisory_xact_lock({ADVISORY_LOCK_KEY})")))
         .await?;
     let row = transaction.execute(&Statement::new(SELECT_ENCODING_AND_TABLES)).await?.remove(0);
     let (encoding, has_schema, tables): (String, bool, Vec<String>) = (row.get(0), row.get(1), row.get(2));
-    // With another encoding, a single character that it cannot store could stop delivery during a sale.
+    // Require UTF-8. With another encoding, one unsupported character could stop the export during a sale.
     if encoding != "UTF8" {
         return Err(Error::Refused(format!(
             "the PostgreSQL database has the encoding {encoding}, which cannot store all text; create it with \
              ENCODING 'UTF8'"
         )));
     }
-    // `IF NOT EXISTS` would need the CREATE privilege on the database even if the schema exists.
+    // Avoid `IF NOT EXISTS`, which needs the CREATE privilege on the database even if the schema exists.
     if !has_schema {
         transaction.execute_script("CREATE SCHEMA flashsale").await?;
     }
@@ -51,7 +52,8 @@ pub(super) async fn lock_and_migrate(transaction: &Transaction<'_>, may_repair: 
         transaction.execute_script(&format!("{sql}\n{record}")).await?;
     }
     if missing.is_some() {
-        // The new table is empty, so every shard must backfill, and a running backfill must start again.
+        // The new table is empty. Reset the cursors, so that every shard copies all its existing records
+        // again (a backfill). A backfill that is already running must restart.
         transaction
             .execute_script("UPDATE flashsale.cursors SET sequence = NULL, backfill_id = NULL")
             .await?;

@@ -1,4 +1,5 @@
-//! Maps the engine's views to columns. Names and status words are those of the HTTP API.
+//! Maps products, reservations, orders and refunds to PostgreSQL columns. Column names and status values
+//! match the HTTP API.
 
 use engine::view::{
     CaptureStatus, OrderStatus, OrderView, ProductView, RefundStatus, RefundView, ReservationStatus,
@@ -12,13 +13,13 @@ use self::Column::{Cast, Number, Text, Time};
 /// A column's name, and the function that returns its value. `None` is NULL.
 pub(super) enum Column<V> {
     Text(&'static str, fn(&V) -> Option<&str>),
-    /// Sent as text, and cast to the type in the second field.
+    /// A value that is sent as text and cast to the SQL type named in the second field.
     Cast(&'static str, &'static str, fn(&V) -> Option<String>),
     Number(&'static str, fn(&V) -> Option<u64>),
     Time(&'static str, fn(&V) -> Option<UnixMillis>),
 }
 
-/// A view that is stored as one row, whose primary key is the column `id`.
+/// A record that is stored as one row. The row's primary key is the column `id`.
 pub(super) trait TableRow: Sized + 'static {
     const TABLE: &str;
     const COLUMNS: &[Column<Self>];
@@ -53,7 +54,8 @@ impl TableRow for ProductView {
         Text("status", |product| {
             Some(match product.status {
                 ProductStatus::Scheduled => "scheduled",
-                // Selling out and reopening emit no product event, so a stored `sold_out` could be stale.
+                // Store `SoldOut` as `open`. Selling out and becoming available again emit no product event,
+                // so a stored `sold_out` could be stale.
                 ProductStatus::Open | ProductStatus::SoldOut => "open",
                 ProductStatus::Paused => "paused",
                 ProductStatus::Frozen => "frozen",

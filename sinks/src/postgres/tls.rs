@@ -1,4 +1,4 @@
-//! TLS with libpq's levels of certificate verification.
+//! TLS for PostgreSQL connections. Certificates are verified as libpq does for each `sslmode`.
 
 use std::path::Path;
 use std::sync::Arc;

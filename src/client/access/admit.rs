@@ -1,4 +1,4 @@
-//! `flashsale queue admit`: admits a list of buyers ahead of the queue.
+//! `flashsale queue admit`: lets the listed buyers skip the queue (waiting room).
 
 use std::path::{Path, PathBuf};
 
@@ -13,8 +13,9 @@ use crate::output;
 
 /// Admits buyers now, whether or not they are waiting, for example for a presale.
 ///
-/// They take none of the --max-active slots, and can reserve as soon as the product is on sale, even before
-/// the queue opens. All ids are validated before any is sent. If the command fails, run it again.
+/// These buyers do not count against the queue's --max-active limit. They can reserve as soon as the product
+/// is on sale, even before the queue opens. All ids are validated before any is sent. If the command fails,
+/// run it again.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -28,8 +29,9 @@ pub(crate) struct Args {
     /// The header of the file's column of ids, if it is not buyer_id.
     #[arg(long, value_name = "HEADER", conflicts_with = "buyers")]
     column: Option<String>,
-    /// When the admissions end: 2030-11-27T10:00:00+01:00, a local time with --timezone, or `in 2h`. If unset,
-    /// they last for the queue's admission time, counted from its opening if that is still to come.
+    /// When the admissions end: 2030-11-27T10:00:00+01:00, a local time with --timezone, or `in 2h`. By
+    /// default, they last for the queue's admission time. If the queue is not open yet, that time starts when
+    /// it opens.
     #[arg(long, value_name = "TIME")]
     expires_at: Option<String>,
     /// The time zone of a time without a UTC offset, such as Europe/Berlin.

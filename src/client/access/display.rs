@@ -1,4 +1,4 @@
-//! Formats a product group's sale mode, queue and draw (lottery) as text.
+//! Formats as text how buyers get access to a product group: its sale mode, waiting queue and lottery draw.
 
 use std::time::Duration;
 
@@ -11,7 +11,8 @@ pub(super) struct AccessResponse {
     group: String,
     mode: String,
     queue: Option<QueueDetails>,
-    /// The latest draw. It is still reported after the group has left draw mode.
+    /// The latest lottery draw. The server still reports it after the group has switched to another sale
+    /// mode.
     draw: Option<DrawDetails>,
     waitlisted: u64,
 }
@@ -65,7 +66,7 @@ pub(super) struct DrawDetails {
     message: Option<String>,
 }
 
-/// A label, and a value if the line is to be printed.
+/// The label and value of one output line. The line is omitted if the value is `None`.
 type LabeledLine = (&'static str, Option<String>);
 
 pub(super) fn format_access(
@@ -104,7 +105,7 @@ fn queue_lines(queue: QueueDetails) -> [LabeledLine; 9] {
     let QueueDetails {
         state, waiting, max_waiting, active, max_active, admitted_total, no_show_total, ..
     } = queue;
-    // The server reports other states in preference to `paused`, so show the pause next to them.
+    // A paused queue can report a `state` other than `paused`. In that case, show both.
     let state = if queue.paused && state != "paused" { format!("{state}, paused") } else { state };
     let rate = queue.admit_per_minute.map_or("unlimited".to_owned(), |rate| format!("{rate} per minute"));
     [
@@ -128,7 +129,7 @@ fn draw_lines(draw: DrawDetails) -> [LabeledLine; 13] {
         ("winners", draw.signature.as_ref().map(|_| draw.winners.to_string())),
         ("opens", draw.opens_at),
         ("closes", Some(draw.closes_at)),
-        // In seconds, as --draw-delay-seconds takes it.
+        // Show plain seconds, so that the value can be passed to the `--draw-delay-seconds` option.
         ("delay", Some(format!("{} seconds", draw.draw_delay_seconds))),
         ("chain", Some(draw.chain)),
         ("round", Some(format!("{}, due at {}", draw.round, draw.round_due_at))),

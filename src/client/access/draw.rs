@@ -1,7 +1,8 @@
 //! The subcommands of `flashsale draw` that call a cluster.
 //!
-//! A draw is a verifiable lottery. It is decided by the signature that a public randomness beacon (drand)
-//! publishes for a numbered round. Relays serve these signatures over HTTP.
+//! A draw is a verifiable lottery for the stock of a product group. A public randomness beacon (drand)
+//! publishes a signature in each numbered round, and one round's signature decides the draw. drand's relay
+//! servers serve the signatures over HTTP.
 
 use std::fs::File;
 use std::io::{self, IsTerminal};
@@ -65,8 +66,9 @@ pub(in crate::client) async fn run(command: Command) -> Result<(), Error> {
     }
 }
 
-/// Downloads the proof to `out` or stdout, through a temporary file. A download may start again on another
-/// node, and a failed download must neither print half a proof nor replace an earlier file.
+/// Downloads the draw's proof to `out` or stdout, through a temporary file. The temporary file lets a
+/// download restart on another node, and keeps a failed download from printing half a proof or replacing an
+/// earlier file.
 async fn download_proof(group: &GroupArgs, out: Option<PathBuf>) -> Result<(), Error> {
     let write_error = |path: PathBuf| |source| Error::Write { path, source };
     let mut proof = tempfile::NamedTempFile::new().map_err(write_error(std::env::temp_dir()))?;
@@ -99,12 +101,12 @@ fn read_beacon(path: &Path) -> Result<Value, Error> {
     let invalid = |reason: String| Error::Usage(format!("--file {}: {reason}", path.display()));
     let bytes =
         input::read_file_or_stdin(path, BEACON_BYTES_MAX).map_err(|error| invalid(error.to_string()))?;
-    // A byte order mark overrides the encoding.
+    // Decode as UTF-8, unless a byte order mark names another encoding.
     parse_beacon(&UTF_8.decode(&bytes).0).map_err(invalid)
 }
 
-/// Builds the request body. If `text` is a relay's response, the body includes its round, so that the cluster
-/// can report a wrong round.
+/// Builds the request body from a hexadecimal signature or a relay's JSON response. For a relay's response,
+/// the body includes the round number, so that the cluster can report a wrong round.
 fn parse_beacon(text: &str) -> Result<Value, String> {
     if text.trim_start().starts_with('{') {
         let SignedRound { round, signature } =

@@ -1,4 +1,4 @@
-//! `flashsale queue`: operates the waiting room of a group in queue mode.
+//! `flashsale queue`: operates the waiting room in which buyers queue for a product group.
 
 use std::num::NonZeroU32;
 
@@ -14,7 +14,7 @@ use crate::output;
 /// Subcommands of `flashsale queue`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Shows the public status of a queue, as buyers see it. `access show` also has its settings.
+    /// Shows the public status of a queue, as buyers see it. Use `access show` to also see the settings.
     Status(GroupArgs),
     /// Changes only the given settings of a queue. Buyers keep their places.
     Set {
@@ -38,7 +38,8 @@ pub(crate) enum Command {
         #[arg(long, conflicts_with = "text")]
         clear: bool,
     },
-    /// Removes a buyer's place or admission. The buyer keeps any hold, and can join again at the back.
+    /// Removes a waiting or admitted buyer from a queue. The buyer keeps any reservation, and can join again
+    /// at the back.
     Remove {
         #[command(flatten)]
         group: GroupArgs,
@@ -48,19 +49,19 @@ pub(crate) enum Command {
     Admit(admit::Args),
 }
 
-/// The settings that control admission, shared by `access queue` and `queue set`.
+/// The limits of a queue. The commands `flashsale access queue` and `flashsale queue set` share them.
 #[derive(Debug, clap::Args)]
 pub(crate) struct QueueLimitArgs {
     /// How many buyers are admitted at the same time.
     #[arg(long, value_name = "N")]
     max_active: Option<u32>,
-    /// The most buyers admitted per minute, or `off`; a new queue has no limit.
+    /// The most buyers admitted per minute, or `off`. A new queue has no limit.
     #[arg(long, value_name = "N", value_parser = parse_rate)]
     admit_per_minute: Option<Value>,
-    /// How long an admitted buyer has to reserve, such as 300 or 5m, up to 24h; 5m in a new queue.
+    /// How long an admitted buyer has to reserve, such as 300 or 5m, up to 24h. A new queue uses 5m.
     #[arg(long, value_name = "DURATION", value_parser = catalog::time::parse_seconds)]
     admission_seconds: Option<u64>,
-    /// How many buyers can wait; 2000000, which is the maximum, in a new queue.
+    /// How many buyers can wait, up to 2000000. A new queue uses the maximum.
     #[arg(long, value_name = "N")]
     max_waiting: Option<u32>,
 }

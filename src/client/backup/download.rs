@@ -1,8 +1,8 @@
-//! Downloads all shards.
+//! Downloads every shard of a cluster for a backup.
 //!
-//! A product's stock can be split over several shards (lanes). Those shards are downloaded from one
-//! consistent cut: a set of snapshots that agree on the stock moved between them. Other shards are
-//! independent.
+//! A product's stock can be split into lanes, each on a different shard. Shards with lanes are downloaded
+//! from one consistent cut: a set of snapshots that agree on the stock transferred between them. Other shards
+//! are downloaded independently.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,13 +17,13 @@ use crate::client::api::ApiClient;
 use crate::client::{ApiRequest, Error};
 use crate::output;
 
-/// Maximum number of snapshots of a shard that are tried.
+/// A download starts again from a newer snapshot if its snapshot becomes unusable. This limits the attempts.
 const SNAPSHOT_ATTEMPTS_MAX: u32 = 8;
-/// Attempts after which the backup accepts that some events are missing. If event retention is short, a busy
+/// From this attempt on, the backup accepts that some events are missing. If event retention is short, a busy
 /// shard always deletes some events before they are downloaded.
 const EVENT_GAP_ATTEMPTS_MAX: u32 = 3;
-/// Delay before the next attempt, so that the leader can rewrite archive files. It is multiplied by the
-/// number of attempts so far.
+/// Delay before the next attempt when the leader still has to rewrite a file of archived orders. It is
+/// multiplied by the number of attempts so far.
 const REWRITE_DELAY: Duration = Duration::from_secs(1);
 /// Delay before the next cut, so that stock transfers between lanes can finish.
 const CUT_RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -81,7 +81,7 @@ impl<'a> BackupDownload<'a> {
     async fn download_from_cut(&mut self, attempts: u32) -> Result<bool, Error> {
         let cut = match self.api.call(ApiRequest::post("/v1/cluster/cuts", None)).await {
             Ok(reply) => reply.json::<ConsistentCut>()?.shards,
-            // A release without this route has no lanes.
+            // A server release without this route does not support lanes, so it needs no cut.
             Err(Error::Refused { status: 404, .. }) => Vec::new(),
             Err(error) => return Err(error),
         };
@@ -116,8 +116,8 @@ impl<'a> BackupDownload<'a> {
             let snapshot = download.download_snapshot(snapshot_name).await?;
             snapshots.push((download, snapshot));
         }
-        // If the leader has yet to rewrite an archive file, still download the other files. The retry is then
-        // short, so it is less likely to find another such file.
+        // If the leader still has to rewrite one archive file, download the other files anyway. The next
+        // attempt is then short, so another file is less likely to need a rewrite in the meantime.
         let mut outdated = None;
         for (download, snapshot) in &snapshots {
             outdated =

@@ -1,5 +1,5 @@
-//! Downloads one shard: a snapshot, then the archive files (old orders) and the journal (events) that belong
-//! to it.
+//! Downloads one shard for a backup: first a snapshot, then the archive files (old orders) and the journal
+//! (event log) that match the snapshot.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -17,7 +17,7 @@ use crate::output;
 
 /// Number of event blocks, of about 64 KiB each, that may wait to be written.
 const QUEUED_BLOCKS_MAX: usize = 64;
-/// The file that holds a response until it is verified.
+/// The temporary file that a response is downloaded to before it is read into memory.
 const DOWNLOAD_FILE: &str = "download.unfinished";
 
 pub(super) struct ShardDownload<'a> {
@@ -30,13 +30,14 @@ pub(super) struct ShardDownload<'a> {
 #[derive(PartialEq)]
 pub(super) enum JournalOutcome {
     Downloaded,
-    /// Some events that were undelivered at the time of the snapshot have since been delivered and deleted.
+    /// Some events still awaited delivery to a consumer when the snapshot was taken, but the cluster has
+    /// since delivered and deleted them. The backup needs a newer snapshot.
     SnapshotOutdated,
 }
 
 impl ShardDownload<'_> {
-    /// Downloads the named snapshot, or a new snapshot if there is no name. Also removes the events that an
-    /// earlier attempt downloaded.
+    /// Downloads the named snapshot, or a new snapshot if `name` is `None`. Also removes the events that were
+    /// downloaded for an earlier snapshot.
     pub(super) async fn download_snapshot(&self, name: Option<String>) -> Result<VerifiedSnapshot, Error> {
         let (shard, journal) = (self.shard, self.out_dir.join(manifest::journal_dir(self.shard)));
         if journal.exists() {
@@ -59,15 +60,16 @@ impl ShardDownload<'_> {
         Ok(restore::verify_snapshot(&path, ShardId(shard)).map_err(backup::Error::from)?)
     }
 
-    /// Downloads the snapshot's archive files, keeping the files that earlier attempts stored. If a file is
-    /// outdated (the leader has rewritten it or is about to), returns the name of such a file.
+    /// Downloads the snapshot's archive files, except those that are already on disk. Returns the name of an
+    /// outdated file, if there is one, so that the caller can retry with a newer snapshot. A file is outdated
+    /// if the leader has rewritten it or is about to.
     pub(super) async fn download_archive(
         &self,
         snapshot: &VerifiedSnapshot,
     ) -> Result<Option<String>, Error> {
         let path_of = |id| manifest::archive_path(self.shard, id);
-        // A file from which orders have returned to memory (`restored_positions`) is about to be rewritten, and may
-        // contain an erased buyer's id until then.
+        // If some of a file's orders were moved back to memory (`restored_positions`), the leader is about to
+        // rewrite the file. Skip it: until then, it may contain the id of a buyer whose data was erased.
         let (current, outdated): (Vec<_>, Vec<_>) =
             snapshot.archive_files.iter().partition(|file| file.restored_positions.is_empty());
         let mut outdated = outdated.first().map(|file| node::archive::file_name(file.id));
@@ -100,7 +102,7 @@ impl ShardDownload<'_> {
         Ok(outdated)
     }
 
-    /// Downloads the retained events up to the snapshot's last event, and writes them as journal segments.
+    /// Downloads the stored events up to the snapshot's last event, and writes them as journal segment files.
     pub(super) async fn download_journal(
         &self,
         snapshot: &VerifiedSnapshot,
@@ -119,8 +121,8 @@ impl ShardDownload<'_> {
         downloaded
     }
 
-    /// Downloads the snapshot's events and passes them to `sender`. Stops early if the receiving writer has
-    /// failed.
+    /// Downloads the snapshot's events and passes them to `sender`. Stops early if the receiver is dropped,
+    /// which means that writing to disk has failed.
     async fn send_events(
         &self,
         snapshot: &VerifiedSnapshot,
@@ -147,14 +149,15 @@ impl ShardDownload<'_> {
             }
             after = page.last_sequence;
             for block in page.blocks {
-                // The writer reports its own failure.
+                // Sending fails only if the task that writes to disk has failed, and that task reports the
+                // error.
                 drop(sender.send(block).await);
             }
         }
         Ok(JournalOutcome::Downloaded)
     }
 
-    /// Downloads a response into memory, so it must be at most a few megabytes. `what` names it in an error.
+    /// Downloads a response of at most a few megabytes into memory. Error messages refer to it as `what`.
     async fn fetch_bytes(&self, call: &ApiRequest, what: &str) -> Result<Vec<u8>, Error> {
         let path = self.out_dir.join(DOWNLOAD_FILE);
         let downloaded = self.api.download(call, &path).await.map_err(|error| match error {

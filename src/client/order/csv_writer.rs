@@ -64,8 +64,9 @@ fn parse_delimiter(text: &str) -> Result<u8, &'static str> {
     }
 }
 
-/// Counts metadata keys in bounded memory (Misra-Gries), because buyers can send any number of distinct keys.
-/// Counts may be too low, by less than 1% of the number of orders (each has at most 50 keys).
+/// Counts metadata keys in bounded memory with the Misra-Gries algorithm, because buyers can send any number
+/// of distinct keys. An order has at most 50 keys, so a count is too low by less than 1% of the number of
+/// orders.
 #[derive(Default)]
 pub(super) struct MetadataKeyCounts(BTreeMap<String, u64>);
 
@@ -80,8 +81,8 @@ impl MetadataKeyCounts {
         }
     }
 
-    /// Returns the keys by descending count, then by name, so that rare keys come after the keys that the
-    /// shop regularly uses.
+    /// Returns up to `METADATA_COLUMNS_MAX` keys, the most frequent first. Keys with equal counts are sorted
+    /// by name.
     pub(super) fn most_frequent(self) -> Vec<String> {
         let mut counts: Vec<_> = self.0.into_iter().collect();
         counts.sort_by_key(|&(_, count)| Reverse(count));
@@ -98,7 +99,7 @@ pub(super) struct OrderCsvWriter<W: Write> {
 }
 
 impl<W: Write> OrderCsvWriter<W> {
-    /// Writes the header.
+    /// Creates the writer and writes the header row.
     pub(super) fn start(
         mut out: W,
         is_terminal: bool,
@@ -108,7 +109,8 @@ impl<W: Write> OrderCsvWriter<W> {
         if options.bom {
             write!(out, "\u{feff}")?;
         }
-        // Some spreadsheets split at several separators, so an unquoted `a;=1` would become a formula.
+        // Quote every cell. Some spreadsheets split at both `,` and `;`, so the second half of an unquoted
+        // `a;=1` would become a formula.
         let writer = csv::WriterBuilder::new()
             .quote_style(csv::QuoteStyle::Always)
             .delimiter(options.delimiter.unwrap_or(b','))
@@ -174,8 +176,9 @@ impl<W: Write> OrderCsvWriter<W> {
     }
 }
 
-/// Prefixes an apostrophe to text that a spreadsheet could evaluate as a formula. Some spreadsheets first
-/// trim the text or convert full-width signs to ASCII.
+/// Prefixes an apostrophe to text that a spreadsheet could evaluate as a formula. The check skips leading
+/// whitespace and also matches full-width signs, because some spreadsheets trim the text or convert those
+/// signs to ASCII.
 fn escape_cell(text: &str, is_terminal: bool) -> String {
     let trimmed = text.trim_start_matches(|c: char| c.is_whitespace() || c.is_control() || c == '\u{feff}');
     let is_formula = trimmed.starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);

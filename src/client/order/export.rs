@@ -13,8 +13,9 @@ use crate::output;
 
 /// Writes orders to stdout as CSV or JSON Lines, newest first.
 ///
-/// The export contains every matching order that was acknowledged before it started, including refunded and cancelled
-/// ones. If a node fails, it continues on the next --url. The exit status is 0 only if the export is complete.
+/// The export contains every matching order that was acknowledged before it started, including refunded and
+/// cancelled ones. If a node fails, the export continues on the next --url. The exit status is 0 only if the
+/// export is complete.
 #[derive(Debug, clap::Args)]
 #[command(mut_arg("json", |json| json.help("Same as --format jsonl")))]
 pub(crate) struct Args {
@@ -66,8 +67,8 @@ struct OrderExport {
 }
 
 impl OrderExport {
-    /// Fails if the selected group has no products. A mistyped group would otherwise look like a sale without
-    /// orders.
+    /// Fails if the product group that `--group` names has no products. A mistyped group would otherwise look
+    /// like a sale without orders.
     async fn check_group_has_products(&self) -> Result<(), Error> {
         let Some(group) = &self.filter.group else { return Ok(()) };
         let call =

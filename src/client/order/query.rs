@@ -1,4 +1,4 @@
-//! Selects orders and reads lists page by page.
+//! Builds the API request that lists orders, and reads the result page by page.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +14,7 @@ const RATE_LIMIT_PAUSE: Duration = Duration::from_millis(500);
 /// Maximum retries after status 429, enough to outlast a per-minute rate limit.
 const RATE_LIMIT_RETRIES_MAX: u32 = 150;
 
-/// An order with the fields that fulfilment needs.
+/// An order with the extra fields that a shop needs to ship it.
 #[derive(Deserialize)]
 pub(super) struct OrderDetails {
     #[serde(flatten)]
@@ -30,7 +30,7 @@ pub(super) struct OrderDetails {
     pub(super) dispute: Option<Dispute>,
 }
 
-/// An amount that the shop added to the price of the units.
+/// An amount that the shop added to an order's price, such as shipping, tax, a fee or a discount.
 #[derive(Deserialize)]
 pub(super) struct OrderCharge {
     #[serde(rename = "type")]
@@ -83,7 +83,8 @@ impl OrderFilter {
     }
 }
 
-/// The pages of a list. A cursor is valid on every node, so reading continues after a node fails.
+/// Fetches an API list page by page. Page cursors are valid on every node, so it can continue on another node
+/// after a failure.
 pub(super) struct Paginator<'a> {
     api: &'a ApiClient,
     first_request: ApiRequest,
@@ -111,7 +112,7 @@ impl Paginator<'_> {
         items.collect::<Result<_, _>>().map(Some).map_err(|error| invalid(error.to_string()))
     }
 
-    /// Sends `call`, retrying on 429. Viewer (read-only) tokens are rate-limited by IP address, and a long
+    /// Sends `call`, retrying on 429. Read-only tokens are rate-limited by IP address, and fetching a long
     /// list exceeds the default limit.
     async fn fetch(&self, call: ApiRequest) -> Result<ApiResponse, Error> {
         for _ in 0..RATE_LIMIT_RETRIES_MAX {

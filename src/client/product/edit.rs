@@ -1,4 +1,4 @@
-//! `flashsale product put` and `update`: write a product and report what changed.
+//! The `flashsale product put` and `product update` commands. Both write a product and print what changed.
 
 use std::path::{Path, PathBuf};
 
@@ -17,15 +17,18 @@ use crate::output;
     _ => arg,
 })]
 pub(crate) struct PutArgs {
-    /// The product's id: 1 to 64 characters of A-Z a-z 0-9 _ . - ; the part before the first dot is its group.
+    /// The product's id: 1 to 64 characters of A-Z a-z 0-9 _ . - ; the part before the first dot is its
+    /// group.
     id: String,
-    /// Read the product from a JSON file: a body of `PUT /v1/products/ID`, or the output of `product show --json`.
+    /// Read the product from a JSON file: a body of `PUT /v1/products/ID`, or the output of
+    /// `product show --json`.
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
     /// The initial stock.
     #[arg(long, value_name = "UNITS", conflicts_with = "file")]
     stock: Option<u64>,
-    /// Split the stock over this many shards, for a product that one shard cannot serve; 1 if unset. It cannot be changed later.
+    /// Split the stock over this many shards, for a product that one shard cannot serve; 1 if unset. It
+    /// cannot be changed later.
     #[arg(long, value_name = "COUNT", conflicts_with = "file")]
     lanes: Option<u16>,
     #[command(flatten)]
@@ -47,7 +50,7 @@ pub(crate) struct UpdateArgs {
     /// Read the changes from a JSON file: a body of `PATCH /v1/products/ID`.
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
-    /// Parsed only to explain why it is refused.
+    /// The number of lanes cannot be changed. This flag exists only so that the command can say so.
     #[arg(long, value_name = "COUNT", hide = true)]
     lanes: Option<u16>,
     #[command(flatten)]
@@ -58,7 +61,7 @@ pub(crate) struct UpdateArgs {
     target: ConnectionArgs,
 }
 
-/// Makes a write conditional.
+/// The `--if-match` flag, which makes a write conditional on the product's revision.
 #[derive(Debug, clap::Args)]
 pub(crate) struct IfMatchArgs {
     /// Fail unless the product is at this revision, as `product show` prints it.
@@ -186,8 +189,8 @@ fn build_body(fields: &ProductFieldArgs, file: Option<&Path>) -> Result<Value, E
     Ok(body)
 }
 
-/// Sends a write and prints the product. With `--json`, the changes go to stderr so that stdout has only the
-/// API response.
+/// Sends a request that writes a product, and prints the product and what changed. With `--json`, the changes
+/// go to stderr so that stdout has only the API response.
 pub(super) async fn write_and_print(
     target: &ConnectionArgs,
     id: &str,

@@ -29,19 +29,22 @@ pub(super) struct ProductFieldArgs {
     /// The http(s) URL of an image.
     #[arg(long, value_name = "URL")]
     image_url: Option<String>,
-    /// A public metadata entry; repeat for more. `put` replaces all entries; `update` merges them, and KEY= deletes one.
+    /// A public metadata entry; repeat for more. `put` replaces all entries; `update` merges them, and KEY=
+    /// deletes one.
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_key_value)]
     metadata: Vec<(String, String)>,
     /// How many units one buyer may reserve and buy; 1 if unset.
     #[arg(long, value_name = "UNITS")]
     max_per_buyer: Option<u32>,
-    /// The same limit across the product's group; unlimited if unset.
+    /// How many units one buyer may reserve and buy across the product's group; unlimited if unset.
     #[arg(long, value_name = "UNITS")]
     max_per_buyer_in_group: Option<u32>,
-    /// How long an unpaid reservation lasts, such as 600 or 10m, up to 24h, or 14d with external payment; 10m if unset.
+    /// How long an unpaid reservation lasts, such as 600 or 10m; 10m if unset. The maximum is 24h, or 14d
+    /// with external payment.
     #[arg(long, value_name = "DURATION", value_parser = catalog::time::parse_seconds)]
     hold_seconds: Option<u64>,
-    /// `provider`, `external` (the shop confirms payments) or `none` (a hold becomes an order immediately); `provider` if unset.
+    /// `provider`, `external` (the shop confirms payments) or `none` (a hold becomes an order immediately);
+    /// `provider` if unset.
     #[arg(long, value_name = "MODE")]
     payment: Option<String>,
     /// Let buyers change the quantity and metadata of their holds; `false` turns it off.
@@ -53,7 +56,8 @@ pub(super) struct ProductFieldArgs {
     /// Let buyers join a waitlist before the sale opens and while it is sold out; `false` turns it off.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = BoolishValueParser::new())]
     waitlist: Option<bool>,
-    /// How long a hold that the waitlist offers lasts, such as 3600 or 1h; --hold-seconds if unset.
+    /// How long units stay reserved for a buyer from the waitlist, such as 3600 or 1h; --hold-seconds if
+    /// unset.
     #[arg(long, value_name = "DURATION", value_parser = catalog::time::parse_seconds)]
     offer_seconds: Option<u64>,
     #[command(flatten)]
@@ -84,7 +88,8 @@ enum ClearableField {
 #[derive(Debug, clap::Args)]
 #[group(skip)]
 pub(crate) struct SaleScheduleArgs {
-    /// When the sale opens: 2030-11-27T10:00:00+01:00, a local time with --timezone, or `now`; open immediately if unset.
+    /// When the sale opens: 2030-11-27T10:00:00+01:00, a local time with --timezone, or `now`; open
+    /// immediately if unset.
     #[arg(long, value_name = "TIME")]
     opens_at: Option<String>,
     /// When the sale closes, or `never`; never if unset.

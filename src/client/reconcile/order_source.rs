@@ -1,4 +1,5 @@
-//! The cluster's side of a reconciliation: orders, reservations and refunds, read through the API.
+//! Reads orders, reservations and refunds from the cluster's API, so that they can be compared with the
+//! payment provider's records.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -8,8 +9,8 @@ use serde::Deserialize;
 
 use crate::client::{ApiClient, ApiRequest, Error, ListPage, Order, Refund};
 
-/// How long after its deadline an open payment counts as in progress rather than stuck. The cluster retries
-/// failed provider calls at least once a minute.
+/// How long after its deadline an open payment counts as in progress rather than stuck. This leaves time for
+/// several tries to cancel it, because the cluster retries a failed provider call at least once a minute.
 const CANCEL_GRACE: Duration = Duration::from_secs(15 * 60);
 
 /// The payment-related fields of a reservation.
@@ -82,9 +83,9 @@ async fn get_optional<T: serde::de::DeserializeOwned>(
 /// Lists the orders paid through the provider and created at or after `read_from`, newest first. Times are in
 /// Unix seconds.
 ///
-/// The provider's payments are also read from `read_from`. A payment precedes its order, so the payment of an
-/// early order may not be read. Only orders created at or after the later time `check_from` can therefore be
-/// reported as unpaid.
+/// The caller also reads the provider's payments from `read_from`. A payment precedes its order, so the
+/// payment of an early order may be missed. Only orders created at or after the later time `check_from` may
+/// therefore be reported as unpaid.
 pub(super) async fn list_sale_records(
     api: &ApiClient,
     read_from: u64,
@@ -107,8 +108,8 @@ pub(super) async fn list_sale_records(
     }
 }
 
-/// Converts an order to a sale. The sale is in the checked period if the order was created at or after
-/// `check_from`. Returns `None` if the order was not paid through the provider.
+/// Returns `None` if the order was not paid through the provider. Sets `is_in_period` if the order was
+/// created at or after `check_from`.
 fn to_sale_record(order: &Order, check_from: u64) -> Option<PaidOrder> {
     let capture = match order.capture.as_str() {
         "pending" => CaptureState::Pending,

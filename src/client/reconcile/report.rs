@@ -1,4 +1,4 @@
-//! Formats the result of a reconciliation as text or JSON.
+//! Formats the result of comparing the cluster's orders with the payment provider's records, as text or JSON.
 
 use std::collections::HashMap;
 
@@ -26,7 +26,7 @@ pub(super) fn to_text(result: &ReconciliationReport, currencies: &HashMap<String
     lines.join("\n")
 }
 
-/// Reformats an amount from the form in the JSON report, `500 usd`, to `5.00 USD`.
+/// Converts an amount in minor units, such as `500 usd`, to its display form, `5.00 USD`.
 fn reformat_money(money: &str) -> String {
     let parsed = money
         .split_once(' ')

@@ -1,5 +1,5 @@
-//! Collects the replicas' audits. For a product whose stock is split over several shards (lanes), also checks
-//! that the lanes' units add up to the product's total.
+//! Collects each replica's audit, a recount of its stock, orders and payments. If a product's stock is split
+//! into lanes (one share per shard), also checks that the lanes' units add up to the product's total.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -105,7 +105,7 @@ fn can_compare_hashes(reports: &[ReplicaReport]) -> bool {
 
 /// Returns a violation if the lanes have gained or lost units.
 ///
-/// A wrong total is always a violation.
+/// A total that differs from the product's total stock is always a violation.
 ///
 /// Lanes that were read at different instants can disagree about a stock transfer or a product edit. A
 /// disagreement is a violation only if two consecutive rounds of reads return the same state, which proves
@@ -129,7 +129,7 @@ async fn check_lane_totals(
         if Instant::now() >= deadline {
             return None;
         }
-        // The audit's own views may come from replicas that are behind.
+        // The first `views` come from the audits, whose replicas may lag, so they do not count as a round.
         previous = is_linearizable.then_some(views);
         (views, is_linearizable) = (read_lanes(node, product, lane_count, deadline).await?, true);
     }

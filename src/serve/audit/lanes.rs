@@ -1,5 +1,5 @@
-//! Combines the audits of a product's lanes into one row of the report. A lane is one shard's share of the
-//! product's stock.
+//! Combines the audits (stock recounts) of a product's lanes into one audit of the whole product. A lane is
+//! one shard's share of the product's stock.
 
 use std::collections::BTreeMap;
 
@@ -44,7 +44,7 @@ fn has_units_in_unaudited_lane(lanes: &[AuditedLane<'_>]) -> bool {
     neighbours.any(|(index, neighbour)| neighbour.last_sent_number > 0 && is_unaudited(index))
 }
 
-/// Returns the row for the whole product, with the node and log index of lane 0's audit.
+/// Returns the audit of the whole product. It has the node and log index of lane 0's audit.
 ///
 /// Returns `None` if lane 0, or any other lane that may have units, was not audited. The missing lane's held
 /// and sold units would otherwise count as available.

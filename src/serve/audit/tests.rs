@@ -1,4 +1,5 @@
-//! Tests for combining replica reports.
+//! Tests how the audit, a recount of stock and payments on every replica, merges the replicas' results into
+//! one report.
 
 use engine::lane::{LaneLink, LaneView};
 use engine::snapshot::OpenAlarm;
@@ -39,7 +40,8 @@ fn replica_report(node: u64, hash: u64) -> ReplicaReport {
     }
 }
 
-/// Audits shards that are each given as the `(node, state hash)` pairs of their reachable replicas.
+/// Builds the audit report for `shards`. Each shard is given as the `(node, state hash)` pairs of its
+/// reachable replicas.
 fn audit_hashes(shards: &[&[(u64, u64)]]) -> AuditReport {
     let reports =
         |hashes: &&[(u64, u64)]| hashes.iter().map(|&(node, hash)| replica_report(node, hash)).collect();
@@ -83,8 +85,9 @@ fn hash_mismatch_is_violation() {
     assert!(!diverged.ok && diverged.violations[0].contains("states differ"), "{:?}", diverged.violations);
 }
 
-/// Returns the reports of one shard, for a product whose stock is split over two shards (lanes). This lane
-/// has sold all of its `units`, and has sent a net `net_exported_units` units to the other lane.
+/// Returns the replica reports of one shard that holds one of a product's two stock lanes (shares of its
+/// stock). The lane has sold all of its `units`. `net_exported_units` is the number of units that it sent to
+/// the other lane, minus those it received.
 fn lane_reports(lane: u16, units: u64, net_exported_units: i64) -> Vec<ReplicaReport> {
     let stock = Stock { total: units, sold: units, ..Stock::default() };
     let second = LaneLink { last_sent_number: u64::from(net_exported_units > 0), ..LaneLink::default() };
@@ -115,8 +118,8 @@ fn alarm(number: u64) -> OpenAlarm {
     }
 }
 
-/// Returns the report of a replica at `index` with one unsettled-payment alarm for each of the reservation
-/// `numbers`.
+/// Returns the report of a replica at log index `index`. For each of `numbers`, the report has an alarm about
+/// an unsettled payment of the reservation with that number.
 fn report_with_unsettled_alarms(node: u64, index: u64, numbers: impl Iterator<Item = u64>) -> ReplicaReport {
     let mut report = replica_report(node, 5);
     let audit = report.audit.as_mut().expect("the report has audit data");

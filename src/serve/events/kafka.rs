@@ -1,4 +1,4 @@
-//! Turns events into Kafka messages: CloudEvents in binary content mode, keyed by product or group.
+//! Turns events into Kafka messages: CloudEvents in binary content mode, keyed by product or product group.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::{Mutex, MutexGuard, Weak};
@@ -23,7 +23,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) struct KafkaDestination {
     producer: Producer,
-    /// The topic for each event type that this sink sends.
+    /// The topic for each event type that is sent to Kafka.
     topics: BTreeMap<&'static str, String>,
     /// The CloudEvents `source`.
     source: String,
@@ -31,7 +31,8 @@ pub(super) struct KafkaDestination {
     failed_batches: Mutex<HashMap<ShardId, FailedBatch>>,
 }
 
-/// Records which messages of a shard's failed batch Kafka did store, so that retries do not duplicate them.
+/// A batch that Kafka stored only in part. A retry skips the stored messages, so that they are not
+/// duplicated.
 struct FailedBatch {
     after: Position,
     missed: u64,
@@ -60,7 +61,8 @@ impl KafkaDestination {
         self.failed_batches.lock().expect("no holder of the lock panics")
     }
 
-    /// Finds the product of each order that a refund event in `batch` names. The event itself has no product.
+    /// Looks up the product of each order that is refunded in `batch`. The product is the message's key, but
+    /// a refund event does not contain it.
     async fn refunded_products(
         &self,
         batch: &EventBatch,
@@ -146,8 +148,8 @@ impl KafkaDestination {
             EventPayload::Return(returned) => &returned.order.product,
             EventPayload::Access(access) => match (&access.entry.units, &access.list) {
                 (Some((product, _)), _) | (None, WaitingListName::Waitlist(product)) => product,
-                // Queue and draw (lottery) events without a product, such as admissions, apply to a whole
-                // group.
+                // An event without a product, such as a buyer's admission from a queue, applies to a whole
+                // product group.
                 (None, WaitingListName::Queue(group) | WaitingListName::Draw(group)) => group,
             },
             EventPayload::Erasure(_) => return None,
@@ -167,9 +169,9 @@ impl KafkaDestination {
 
 /// Returns the reservation's id if `event` is the creation of a hold.
 ///
-/// An edit of the hold in the millisecond of its creation is indistinguishable from the creation. The message
-/// therefore uses the reservation's id as its own, so that a consumer discards such an edit as a duplicate if
-/// the edit falls into the next batch.
+/// An edit of the hold in the millisecond of its creation looks like a second creation. Within a batch,
+/// `messages` drops such a duplicate. Across batches, the consumer can drop it, because both messages use the
+/// reservation's id as their CloudEvents id.
 fn created_hold_id(event: &Event) -> Option<ReservationId> {
     let EventPayload::Reservation(hold) = &event.payload else { return None };
     let is_new = hold.status == ReservationStatus::Held
@@ -210,8 +212,8 @@ impl EventDestination for KafkaDestination {
         Err(delivery_error(error))
     }
 
-    /// Lets the cursor skip the dropped events at once. Kafka gets no message about a gap, so there is no
-    /// reason to wait for a later event.
+    /// Handles events that were deleted before delivery. Returns `true`, so that delivery skips them at once.
+    /// Kafka gets no message about the gap, so there is no reason to wait for a later event.
     async fn report_missed(&self, _: ShardId, _: Position, _missed: u64) -> Result<bool, DeliveryError> {
         Ok(true)
     }

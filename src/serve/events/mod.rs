@@ -1,5 +1,5 @@
-//! Connects the configured webhooks and sinks (PostgreSQL or Kafka destinations for events) to
-//! [`node::delivery`].
+//! Starts the tasks that deliver events to the configured webhooks and sinks (PostgreSQL databases or Kafka
+//! clusters). [`node::delivery`] implements the delivery itself.
 
 #[cfg(feature = "kafka")]
 mod kafka;
@@ -34,8 +34,8 @@ use super::{Error, metrics};
 use crate::config::{Config, SinkConfig, SinkKind};
 use crate::outbound;
 
-/// The longest delay between a sink's retries. A sink is the operator's own server, so it is retried more often
-/// than a webhook.
+/// The longest delay between a sink's retries. A sink is the operator's own server, so it is retried more
+/// often than a webhook.
 const SINK_BACKOFF_MAX: Duration = Duration::from_secs(15);
 
 pub(super) fn webhook_client(config: &Config) -> Result<Client, Error> {
@@ -43,7 +43,8 @@ pub(super) fn webhook_client(config: &Config) -> Result<Client, Error> {
     outbound::client(urls, config.outbound.proxy.as_ref()).map_err(Error::WebhookClient)
 }
 
-/// The node's subscription and delivery tasks. Stop them with [`EventDeliveryTasks::shutdown`].
+/// One delivery task per webhook or sink, and one task that subscribes them to each shard's events. Stop the
+/// tasks with [`EventDeliveryTasks::shutdown`].
 pub(super) struct EventDeliveryTasks {
     node: Arc<Node>,
     consumers: Vec<Consumer>,
@@ -84,7 +85,7 @@ impl EventDeliveryTasks {
 
     fn start_sink(&mut self, SinkConfig { name, kind }: &SinkConfig) {
         let node = Arc::downgrade(&self.node);
-        // A destination may create timers or tasks.
+        // Enter the runtime, because a destination's constructor may create timers or tasks.
         let runtime = self.runtime.clone();
         let _context = runtime.enter();
         match kind {
@@ -129,7 +130,8 @@ impl EventDeliveryTasks {
         self.consumers.push(consumer.clone());
         let (node, stop) = (Arc::clone(&self.node), self.stop.clone());
         let run = async move {
-            // A panic in a destination's client library must not stop sales, and may only pause deliveries.
+            // A panic in a destination's client library must not stop the node, so catch it and restart the
+            // delivery after a delay.
             let deliver = || AssertUnwindSafe(delivery::deliver(&node, &consumer, &destination, policy));
             while deliver().catch_unwind().await.is_err() {
                 error!(sink = consumer.name, "delivery panicked and will restart; report this bug");
@@ -144,7 +146,7 @@ impl EventDeliveryTasks {
         Arc::new(NodeSinks { node: Arc::downgrade(&self.node), consumers: self.consumers.clone() })
     }
 
-    /// Stops all tasks and waits for them. The next leader delivers any unacknowledged events.
+    /// Stops all tasks and waits for them. Each shard's next leader delivers any unacknowledged events.
     pub(super) async fn shutdown(self) {
         self.stop.cancel();
         self.tasks.close();
@@ -153,7 +155,7 @@ impl EventDeliveryTasks {
 }
 
 /// A sink whose client could not be created. It behaves like an unreachable sink: the node keeps selling, the
-/// events stay on disk, and the delivery status and the alert show the error.
+/// events stay on disk, and the error is reported as a failed delivery.
 struct UnusableSink(DeliveryError);
 
 impl EventDestination for UnusableSink {

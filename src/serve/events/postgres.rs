@@ -1,4 +1,4 @@
-//! Connects the PostgreSQL sink to the delivery loop and to the node's state.
+//! Makes the PostgreSQL sink a destination for shard events, and lets the sink read this node's replicas.
 
 use std::sync::{Arc, Weak};
 
@@ -27,9 +27,9 @@ impl PostgresDestination {
 
     /// Returns the identity under which this cluster writes rows.
     ///
-    /// Like the history id in the gateway's event cursors, it depends on the secret of shard 0 and on the
-    /// cluster's name. A re-created cluster has a different secret, and a restored cluster has a different
-    /// name.
+    /// The identity depends on the cluster's name and on a secret that is stored in shard 0. This lets the
+    /// database tell clusters apart: a re-created cluster has a different secret, and a cluster that was
+    /// restored from a backup has a different name.
     async fn writer(&self) -> Result<&WriterIdentity, DeliveryError> {
         let identify = async {
             let node = upgrade_node(&self.node)?;

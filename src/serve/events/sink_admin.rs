@@ -1,5 +1,5 @@
-//! Serves the gateway's requests for the status of event delivery to webhooks and sinks, and for replays of
-//! events.
+//! Implements the admin API for event consumers (webhooks, PostgreSQL and Kafka). It reports their delivery
+//! status and replays events to them.
 
 use std::sync::Weak;
 use std::time::Instant;

@@ -29,8 +29,8 @@ impl EventDestination for WebhookDestination {
     async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError> {
         let Some(last) = batch.events.last() else { return Ok(()) };
         let subscribed_events: Vec<&Event> = batch.events.iter().filter(|event| self.wants(event)).collect();
-        // The last event's id and the number of events identify the batch's contents, whatever the batch
-        // size.
+        // Build the delivery id from the last event's id and the number of events. Two deliveries then share
+        // an id only if they have the same events, even if the configured batch size changes.
         let id = delivery_id(
             format!("{}_{}", last.id(batch.shard), subscribed_events.len()),
             batch.start_position,
@@ -54,8 +54,9 @@ impl EventDestination for WebhookDestination {
     }
 }
 
-/// Appends the replay count and the number of missed events to `id`, if they are not zero. A receiver that
-/// deduplicates by id then discards neither a replay nor the report of a gap.
+/// Appends two counts to `id`, each only if it is not zero: how often an operator has replayed this webhook's
+/// events, and how many events were deleted before they could be delivered. A receiver that deduplicates by
+/// id therefore does not discard a replayed batch or a notice of missed events.
 fn delivery_id(mut id: String, after: ConsumerPosition, missed: u64) -> String {
     if after.replay_count > 0 {
         id += &format!("_r{}", after.replay_count);

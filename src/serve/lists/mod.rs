@@ -1,7 +1,7 @@
-//! Serves the list endpoints for reservations and orders (ADR 22).
+//! Serves the list endpoints for reservations and orders.
 //!
-//! A response merges one page from this node's replicas with one page from each remaining shard. A node that
-//! has a replica of that shard computes its page.
+//! A response merges one page from this node's shards with one page from each shard that this node does not
+//! store. Other nodes compute those remote pages. A worker thread keeps the indexes for the local pages.
 
 mod worker;
 
@@ -28,10 +28,10 @@ use worker::{InMemoryOrdersPage, ListRequest, ListWorker, PageRequest, PageScope
 /// Maximum queued page requests. A page takes tens of microseconds.
 const QUEUED_REQUESTS_MAX: usize = 1_024;
 const QUEUE_FULL_MESSAGE: &str = "too many list requests are queued";
-/// Maximum orders of one buyer that are read directly from a shard. If the buyer has more, the worker's list
-/// index serves the page.
+/// Maximum orders of one buyer that are read directly from a shard. If the buyer has more, the page comes
+/// from the worker thread's index.
 const BUYER_ORDERS_MAX: usize = 1_000;
-/// How long and how often a page is retried while the archive is not readable.
+/// How long a page is retried while the on-disk archive of old orders is not readable.
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(5);
 const ARCHIVE_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -41,7 +41,8 @@ pub(super) struct NodeLists {
     requests: SyncSender<ListRequest>,
     is_stale: Arc<AtomicBool>,
     node: Weak<Node>,
-    /// Bounds the pages in progress, because not all of them pass through the worker's queue.
+    /// Limits the number of pages in progress. The worker's bounded queue is not enough, because some pages
+    /// bypass it.
     page_permits: Arc<Semaphore>,
 }
 
@@ -70,7 +71,8 @@ impl NodeLists {
     fn shards_for<S>(&self, filter: &ListFilter<S>) -> Result<(PageScope, Vec<ShardId>), ListsUnavailable> {
         let node = self.node()?;
         let shard_count = node.config().shard_count;
-        // A product's number of lanes (shards that share its stock) never changes, so a stale view is enough.
+        // The number of shards that share a product's stock never changes, so a stale cached product is
+        // enough.
         let shards: Vec<ShardId> =
             match filter.product.as_ref().and_then(|id| node.product_cache().product(id)) {
                 Some(product) => (0..product.terms.lane_count)
@@ -95,8 +97,8 @@ impl NodeLists {
         page.await.map_err(|_| unavailable("the lists could not be built"))
     }
 
-    /// Merges the local shards' in-memory orders with their archived orders. After an inner error, a retry
-    /// with a newer state may succeed.
+    /// Merges the local shards' in-memory orders with their archived orders. A retry may succeed after
+    /// `ArchiveUnavailable`, because it reads a newer state of the shards.
     async fn try_local_orders(
         &self,
         scope: &PageScope,
@@ -147,15 +149,15 @@ impl NodeLists {
         if Instant::now() >= deadline {
             return Err(unavailable(error));
         }
-        // The worker's cached states may refer to an archive file that has been replaced.
+        // The worker's cached shard states may refer to an archive file that has been replaced.
         self.invalidate();
         sleep(ARCHIVE_RETRY_INTERVAL).await;
         Ok(())
     }
 }
 
-/// Reads a buyer's in-memory orders directly from the shards, without the list index. Returns `None` if a
-/// shard has more than [`BUYER_ORDERS_MAX`] of them, or if its replica has closed.
+/// Reads a buyer's in-memory orders directly from the shards, without the worker's index. Returns `None` if a
+/// shard has more than [`BUYER_ORDERS_MAX`] of them, or if a shard's replica has closed.
 async fn in_memory_orders_of_buyer(
     node: &Node,
     shards: &[ShardId],

@@ -1,4 +1,5 @@
-//! The thread that builds, caches and pages the reservation and order lists of the shards that a node holds.
+//! The thread that serves pages of reservations and orders. It builds and caches these lists for each shard
+//! that has a replica on this node.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -18,8 +19,8 @@ use tokio::sync::oneshot;
 
 /// Maximum age of the state that a page shows.
 const MAX_STALENESS: Duration = Duration::from_millis(500);
-/// Idle time after which a shard's lists are dropped, because they keep an old copy-on-write view of the state in
-/// memory.
+/// A shard's lists are dropped after this long without use, because they keep an old copy-on-write view of
+/// the shard's state in memory.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) enum ListRequest {
@@ -27,7 +28,8 @@ pub(super) enum ListRequest {
     Orders(PageRequest<OrderStatus, InMemoryOrdersPage>),
 }
 
-/// A page of in-memory orders, and each shard's archive as of the state that the page was read from.
+/// A page of the orders that are still in memory. `archives` gives access to the older orders, which have
+/// moved to files. Both come from the same state of each shard.
 pub(super) struct InMemoryOrdersPage {
     pub(super) page: ListPage<OrderView>,
     pub(super) archives: Vec<ArchiveView>,
@@ -37,8 +39,8 @@ pub(super) struct InMemoryOrdersPage {
 #[derive(Clone)]
 pub(super) struct PageScope {
     pub(super) shards: Vec<ShardId>,
-    /// The sequence number of an event that each shard's lists must include. It is 0 unless the request is
-    /// for a single shard.
+    /// The lists must reflect the shard's events up to at least this sequence number. It is 0 unless the
+    /// request is for a single shard.
     pub(super) event_sequence_min: u64,
 }
 
@@ -84,8 +86,8 @@ impl ListWorker {
         }
     }
 
-    /// Serves one request. Returns `None`, dropping the reply channel, if a replica has closed or the client has
-    /// gone.
+    /// Serves one request. If a replica has closed or the client has gone, drops the reply channel and
+    /// returns `None`.
     fn handle(&mut self, request: ListRequest) -> Option<()> {
         match request {
             ListRequest::Reservations(PageRequest { scope, query, reply }) => {

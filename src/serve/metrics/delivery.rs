@@ -1,4 +1,4 @@
-//! Metrics of event delivery to webhooks and sinks.
+//! Metrics of event delivery to webhooks and to sinks (PostgreSQL or Kafka).
 
 use std::sync::{Arc, Weak};
 
@@ -54,8 +54,8 @@ fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
     write_webhooks(writer, &consumers)
 }
 
-/// Writes the webhook-only metrics, which have a `webhook` label. They are kept because an earlier release
-/// exported them.
+/// Writes the legacy metrics that cover only webhooks. They duplicate `flashsale_sink_*` metrics, and are
+/// kept because an earlier release exported them.
 fn write_webhooks(writer: &mut MetricWriter<'_, '_>, webhooks: &[DeliveryStats]) -> WriteResult {
     if webhooks.is_empty() {
         return Ok(());

@@ -1,5 +1,5 @@
-//! Metrics of queues, waitlists and draws (lotteries). Like sales metrics, they cover only the shards that
-//! this node leads.
+//! Metrics of queues, waitlists and lottery draws. They cover only the shards that this node leads, so that
+//! one node reports each product group.
 
 use std::cmp::Reverse;
 use std::ops::Add;
@@ -89,7 +89,7 @@ fn with_label(mut series: Vec<(Labels, u64)>, name: &'static str, value: &str) -
 
 struct ProductGroup<'a> {
     view: &'a WaitingListsView,
-    /// The current time on the replicated clock of the group's shard.
+    /// The current time on the clock of the shard that stores this product group.
     now: UnixMillis,
 }
 
@@ -102,8 +102,9 @@ impl ProductGroup<'_> {
         self.view.draw.as_ref().filter(|draw| draw.progress.phase != DrawPhase::Purged)
     }
 
-    /// Returns how long the draw has been overdue to leave `phase`, or 0 if it is in another phase. Returns
-    /// `None` if the group has no draw.
+    /// Returns how long the draw has been overdue to leave `phase`, or 0 if it is in another phase. A
+    /// `Closed` draw waits from its closing time. A `Committed` draw waits from the time when the randomness
+    /// beacon's value is due. Returns `None` if the product group has no draw.
     fn wait_seconds(&self, phase: DrawPhase) -> Option<u64> {
         let DrawView { settings, progress, .. } = self.draw()?;
         let since = if phase == DrawPhase::Closed { settings.closes_at } else { settings.beacon.due_at };
@@ -111,8 +112,9 @@ impl ProductGroup<'_> {
     }
 }
 
-/// Product groups, of which only the first [`DISTINCT_LABELS_MAX`] get their own label. Groups with an undecided draw
-/// come first, then the groups with the most waiting buyers.
+/// Product groups in order of priority for a metric label. The first [`DISTINCT_LABELS_MAX`] get their own
+/// label, and the rest share `overflow_label`. Groups with an undecided draw come first, then the groups with
+/// the most waiting buyers.
 struct RankedGroups<'a> {
     groups: Vec<ProductGroup<'a>>,
     overflow_label: String,

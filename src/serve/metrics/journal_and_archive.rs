@@ -1,5 +1,5 @@
-//! Metrics of the event journal (the files that store the shards' events) and the order archive on this
-//! node's disk.
+//! Metrics of two stores on this node's disk: the event journal, which holds each shard's events, and the
+//! archive of orders.
 
 use engine::ShardId;
 use node::Node;

@@ -1,5 +1,5 @@
-//! Metrics of stock transfers and sold-out checks, for products whose stock is split over several shards
-//! (lanes).
+//! Metrics for products whose stock is split into lanes, one per shard. They count the transfers of stock
+//! between lanes, and the checks of whether every lane is sold out.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

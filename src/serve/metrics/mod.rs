@@ -1,4 +1,4 @@
-//! Node metrics, read from the node's state and counters on each scrape. A test keeps them in sync with
+//! Prometheus metrics, read from the node's state and counters on each scrape. A test checks that they match
 //! `docs/metrics.md`.
 
 pub(super) mod delivery;
@@ -74,7 +74,7 @@ mod tests {
         line.unwrap_or_else(|| panic!("no {name} in\n{text}")).trim().parse().expect("a number")
     }
 
-    /// Stops the third of three nodes, so that it lags.
+    /// The test stops one of three nodes, so that the leader has a replication lag to report.
     #[tokio::test(flavor = "local")]
     async fn commands_update_stage_and_lag_metrics() {
         let data = tempfile::tempdir().expect("a directory");

@@ -65,6 +65,6 @@ fn write(writer: &mut MetricWriter<'_, '_>, worker: &PaymentWorker) -> WriteResu
     let help = "Polls of one provider account's refund and dispute events, by result";
     writer.counters("flashsale_payment_event_polls", help, polls)?;
     let help = "Times that a payment needed an operator's attention";
-    // This metric counts raised alarms. It is named `troubles` for compatibility with earlier releases.
+    // This metric is named `troubles` instead of `alarms` for compatibility with earlier releases.
     writer.counter("flashsale_payment_troubles", help, saga_stats.alarms)
 }

@@ -6,7 +6,7 @@ use rustix::process::{Resource, getrlimit};
 
 use super::writer::{MetricWriter, WriteResult};
 
-/// Writes resource usage and the main thread's `main_thread_busy_time` time. Omits metrics that cannot be measured.
+/// Writes the process's resource usage and the main thread's busy time. Omits what cannot be measured.
 pub(super) fn write(writer: &mut MetricWriter<'_, '_>, main_thread_busy_time: Duration) -> WriteResult {
     let cpus = std::thread::available_parallelism().map_or(0, |cpus| cpus.get() as u64);
     writer.gauge("flashsale_cpus", "CPUs available to this process", cpus)?;

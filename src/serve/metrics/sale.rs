@@ -31,7 +31,7 @@ const ORDER_STATUSES: [(&str, OrderStatus); 4] = [
     ("cancelled", OrderStatus::Cancelled),
 ];
 
-/// The values for one product, or the sum of the unlabeled products.
+/// The values for one product, or the sum over all products that get no label of their own.
 #[derive(Debug, Default)]
 struct ProductMetrics {
     product: String,
@@ -81,8 +81,8 @@ pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResu
     writer.gauges("flashsale_refunds_minor_units", help, revenue_series(|revenue| revenue.refunded_amount))
 }
 
-/// Returns the shared label of the products beyond `DISTINCT_LABELS_MAX`. It cannot collide with a product id or with
-/// another node's shared label, so sums across nodes stay correct.
+/// Returns the shared label of the products beyond `DISTINCT_LABELS_MAX`. It cannot collide with a product id
+/// or with another node's shared label, so sums across nodes stay correct.
 pub(super) fn overflow_label(node: &Node) -> String {
     format!("other (node {})", node.config().node)
 }

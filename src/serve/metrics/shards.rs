@@ -1,4 +1,4 @@
-//! Metrics of the shards: request processing, replication, and the log that they share.
+//! Writes the shards' metrics: request processing, replication, and their shared write-ahead log.
 
 use std::collections::BTreeSet;
 
@@ -57,13 +57,13 @@ pub(super) fn write_requests(writer: &mut MetricWriter<'_, '_>, node: &Node) -> 
     });
     let help = "Open payment alarms, by kind";
     writer.gauges("flashsale_payment_alarms", help, alarms)?;
-    // Disputes have their own metric, because they stay open for weeks and the alert rules for
-    // `flashsale_payment_alarms` page an operator.
+    // Disputes stay open for weeks, so they have their own metric. As part of `flashsale_payment_alarms` they
+    // would trigger the alert that pages an operator.
     let disputes = series_by_shard(node, |stats| *stats.alarms().disputed);
     writer.gauges("flashsale_disputes_open", "Orders with an open dispute", disputes)
 }
 
-/// Returns the shards of which this node has a replica. Its statistics for other shards are not current.
+/// Returns the shards that have a replica on this node. The node's statistics for other shards are stale.
 fn local_shards(node: &Node) -> impl Iterator<Item = (ShardId, &ShardStats)> {
     node.shard_stats().filter(|(shard, _)| node.serves_shard(*shard))
 }
@@ -115,7 +115,7 @@ pub(super) fn write_replication(writer: &mut MetricWriter<'_, '_>, node: &Node) 
     writer.gauges("flashsale_peer_connected", "1 if this node is connected to the peer", peers)
 }
 
-/// Writes the log's counters and the disk's capacity.
+/// Writes the write-ahead log's counters and the disk's capacity.
 pub(super) fn write_storage(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
     let stats = node.log_stats();
     let help = "Time to write and sync a frame of the log";

@@ -1,4 +1,4 @@
-//! A value that is expensive to read, shared among callers.
+//! Caches a value that is expensive to read, so that concurrent callers share one read.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,9 +6,9 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout};
 
-/// How long a caller waits for a read before it accepts the previous value.
+/// How long a caller waits for a refresh before it accepts the expired value.
 const READ_WAIT_MAX: Duration = Duration::from_millis(350);
-/// How long after its expiry the previous value is acceptable.
+/// How long after its expiry a value may still be returned.
 const STALENESS_MAX: Duration = Duration::from_secs(10);
 
 /// A value that is read again only when a caller finds it expired. At most one read runs at a time.

@@ -1,5 +1,5 @@
-//! The gateway's backend for live statistics. It computes them only when clients poll, and caches each result
-//! for all clients.
+//! Computes live sale statistics for the HTTP gateway. They are computed only when a client polls, and each
+//! result is cached for all clients.
 
 mod cached;
 mod scan;
@@ -19,10 +19,11 @@ use gateway::backend_api::{
 use node::{Node, attempt_counts};
 use tokio::task::spawn_blocking;
 
-/// Minimum time for which a result is cached. It is below the usual poll interval of a second.
+/// Minimum time for which a result is cached. It is shorter than the usual poll interval of one second, so
+/// that a lone client gets a new result at each poll.
 const CACHE_TTL_MIN: Duration = Duration::from_millis(400);
-/// Cache time per scanned product. A scan takes about a microsecond per product, so scans use 1% of a CPU
-/// however large the catalog is.
+/// How long a result is cached for each product that it covers. Summing takes about a microsecond per
+/// product, so it uses 1% of a CPU however large the catalog is.
 const CACHE_TTL_PER_PRODUCT: Duration = Duration::from_micros(100);
 const CACHED_GROUPS_MAX: usize = 256;
 
@@ -30,11 +31,11 @@ pub(super) struct NodeStatistics {
     node: Arc<Node>,
     attempts: CachedValue<Arc<ClusterAttemptCounts>>,
     all_products: CachedValue<(SaleTotals, Arc<[GroupTotals]>)>,
-    /// The cached totals of each requested group. Groups without products get no entry.
+    /// The cached totals of each requested product group. Groups without products get no entry.
     groups: Mutex<HashMap<GroupId, Arc<CachedValue<SaleTotals>>>>,
 }
 
-/// Makes the gateway's counters available to this node and its peers.
+/// Lets this node and its peers read the gateway's counts of reservation requests.
 pub(super) fn share_attempt_counters(node: &Node, counters: AttemptCounters) {
     node.set_attempt_counts_reader(move || {
         let AttemptCounts { started_at, outcomes, latency_buckets } = counters.read();

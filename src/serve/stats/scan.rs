@@ -14,7 +14,7 @@ use node::product_cache::ProductCache;
 const LISTED_GROUPS_MAX: usize = 100;
 /// Products read from the cache at a time. Each read holds a lock that blocks the shards.
 const PAGE_SIZE: usize = 256;
-/// A group's status is the first status in this list that any of its products has.
+/// The status of a product group is the first status in this list that any of its products has.
 const STATUS_ORDER: [ProductStatus; 7] = [
     ProductStatus::Open,
     ProductStatus::Paused,
@@ -25,7 +25,7 @@ const STATUS_ORDER: [ProductStatus; 7] = [
     ProductStatus::Archived,
 ];
 
-/// Sums one group's products. `access` is the state of the group's queue, waitlists and draw (lottery).
+/// Sums one group's products, and adds the counts of the group's queue, waitlists and lottery draw.
 pub(super) fn sum_group(
     cache: &ProductCache,
     group: GroupId,
@@ -36,8 +36,8 @@ pub(super) fn sum_group(
     totals
 }
 
-/// Sums all products, and lists the most active groups. `access` has, for each shard, the state of its
-/// groups' queues, waitlists and draws.
+/// Sums all products, and lists the most active product groups. `waiting_list_views` has one slice per shard,
+/// with the state of that shard's queues, waitlists and lottery draws.
 pub(super) fn sum_all_products(
     cache: &ProductCache,
     waiting_list_views: &[Arc<[WaitingListsView]>],
@@ -77,7 +77,8 @@ fn sum_products(
 }
 
 fn add_to_group(groups: &mut HashMap<GroupId, GroupTotals>, product: &ProductView) {
-    // An id that starts with a dot has no group.
+    // The group id is the part of the product id before the first dot. If that part is empty, the product has
+    // no group.
     let Ok(id) = GroupId::new(product.id.group()) else { return };
     let group = groups.entry(id).or_insert_with_key(|id| GroupTotals {
         group: id.clone(),
@@ -106,14 +107,14 @@ fn status_rank(status: ProductStatus) -> Option<usize> {
     STATUS_ORDER.iter().position(|listed| *listed == status)
 }
 
-/// Returns the first [`LISTED_GROUPS_MAX`] groups in this order: on sale, scheduled, closed, archived. Within each
-/// class, groups with more stock changes come first.
+/// Returns the first [`LISTED_GROUPS_MAX`] groups in this order: on sale, scheduled, closed, archived. Within
+/// each class, groups with more stock changes come first.
 fn most_active_groups(mut groups: Vec<GroupTotals>) -> Vec<GroupTotals> {
     let rank = |group: &GroupTotals| {
         // The statuses up to `SoldOut` have the same rank, so that a group keeps its place when it sells out
         // or pauses.
         let stage = status_rank(group.status).max(status_rank(ProductStatus::SoldOut));
-        // A new product has version 1, which must not count as activity.
+        // `version` sums the products' change counters. Each counter starts at 1, which is not activity.
         (stage, Reverse(group.stock.version.saturating_sub(group.product_count)))
     };
     let order =

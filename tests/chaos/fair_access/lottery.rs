@@ -1,7 +1,7 @@
-//! Buyers who enter a draw (lottery), save its commitment and check its proof.
+//! Simulates buyers in a lottery draw while the test repeatedly kills the shard's leader.
 //!
-//! The commitment is a hash of the entries and the stock. A later round of the randomness beacon decides the
-//! winners.
+//! When entry closes, the server publishes a *commitment*: a hash of the entries and the stock. A later value
+//! (*round*) from a public randomness beacon decides the winners. The buyers then verify the published proof.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
@@ -30,7 +30,7 @@ pub(super) struct DrawSale<'a> {
 pub(super) struct DrawObservations {
     /// The buyer id for each ticket (the public id of an entry).
     buyers_by_ticket: BTreeMap<Ticket, String>,
-    /// The draw's JSON after its commitment, read before the nodes could fetch the beacon's round.
+    /// The draw's JSON, read after the commitment was published and before the nodes could fetch the round.
     committed_draw: Value,
 }
 
@@ -62,12 +62,12 @@ impl<'a> DrawSale<'a> {
         DrawObservations { buyers_by_ticket: entries.into_iter().flatten().collect(), committed_draw }
     }
 
-    /// Enters a buyer, and returns the ticket and the buyer's id. Returns `None` if an election delayed the
-    /// entry until the draw had closed.
+    /// Enters a buyer, and returns the ticket and the buyer's id. Returns `None` if a Raft election delayed
+    /// the entry until the draw had closed.
     async fn enter(&self, number: u64) -> Option<(Ticket, String)> {
         let (client, rng) = (self.client, &mut self.client.rng(2_000 + number));
         let buyer = format!("entrant-{number}");
-        // Enough buyers enter before the first kill for the draw to have losers.
+        // The first buyers enter at once, before any leader is killed, so that entries outnumber the units.
         let delay_ms = if number < 2 * UNITS as u64 { 0 } else { rng.below(ARRIVAL_WINDOW_MS) };
         let_time_pass(Duration::from_millis(delay_ms)).await;
         let enter = ApiRequest::post(self.path("/entries")).buyer(&buyer);
@@ -143,7 +143,8 @@ impl<'a> DrawSale<'a> {
         ranking
     }
 
-    /// Each entry must be decided once, in ranking order, and only winners may get a hold.
+    /// Returns how `events` break these rules: each entry wins or loses once, in `ranking` order, and only
+    /// winners get a reservation.
     pub(super) fn violations(&self, ranking: &[String], events: &[Value]) -> Vec<String> {
         let (winners, losers) = ranking.split_at(UNITS);
         let events = event_types_and_buyers(events, &self.product);

@@ -1,4 +1,4 @@
-//! Sales with a queue, a waitlist and a draw (lottery) on one shard, whose leader is killed repeatedly.
+//! Tests sales with a queue, a waitlist and a lottery draw on one shard, whose leader is killed repeatedly.
 //!
 //! `FLASHSALE_SALES` sets the number of sales.
 
@@ -23,13 +23,14 @@ use queue::QueueSale;
 use waitlist::WaitlistSale;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// Time from the start of a sale until its queue opens and its draw closes.
+/// Time from the start of a sale until its queue opens and its lottery draw stops accepting entries.
 const JOIN_PERIOD: Duration = Duration::from_secs(4);
 /// Buyers arrive at random times within this period.
 const ARRIVAL_WINDOW_MS: u64 = 2_500;
-/// Interval between a buyer's polls. It stays within the rate limit of five polls per second.
+/// Interval between a buyer's status polls. It stays within the server's limit of five polls per second.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// Upper bound of the delay from a scheduled step to the kill, so that kills interrupt different parts of the step.
+/// Maximum random delay of a kill after its scheduled time. The delay varies which part of an operation, such
+/// as opening the queue, the kill interrupts.
 const KILL_DELAY_MS_MAX: u64 = 40;
 
 #[tokio::test]
@@ -125,7 +126,7 @@ impl SaleClient {
         self.call_expecting_success(&mut self.rng(0), &request.with_admin_token()).await
     }
 
-    /// Reads or changes the group's access settings, which select its mode (open, queue or draw).
+    /// Reads or changes the settings that select how a product group is sold: openly, by queue or by lottery.
     async fn call_access_settings(&self, method: Method, group: &str, body: Option<Value>) -> Value {
         self.call_as_admin(ApiRequest {
             body,
@@ -149,7 +150,7 @@ impl SaleClient {
     }
 }
 
-/// Returns the type and the buyer of each event of `product`, which is also the name of its group.
+/// Returns the type and the buyer of each event about `product` or about the product group of the same name.
 fn event_types_and_buyers<'a>(events: &'a [Value], product: &str) -> Vec<(&'a str, &'a str)> {
     let is_of_product =
         |event: &&Value| event["data"]["group"] == product || event["data"]["product_id"] == product;

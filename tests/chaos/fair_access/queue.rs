@@ -1,7 +1,8 @@
-//! Buyers who join a queue before and after its opening, and then buy, leave or never return.
+//! Tests a sale with a queue. Buyers join before or after it opens, and then buy, leave or never return.
 //!
-//! The queue is paused until every early buyer has seen a position, and nobody leaves while waiting. Those
-//! positions must therefore be the exact order of admission.
+//! Early buyers join before the opening and are shuffled when the queue opens. The queue stays paused until
+//! each of them has seen a position, and nobody leaves while waiting. The buyers must therefore be admitted
+//! in exactly the order of those positions.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -35,7 +36,8 @@ impl<'a> QueueSale<'a> {
         product: Product,
         opens_at: SystemTime,
     ) -> QueueSale<'a> {
-        // The stock never runs out, so no buyer is admitted twice.
+        // Use more stock than the buyers can take, because a sell-out could make the queue admit a buyer
+        // twice.
         client.api.put_product(&Product { stock: 2 * BUYERS, ..product.clone() }).await;
         let settings = json!({
             "mode": "queue", "max_active": 12, "admission_seconds": 3, "opens_at": rfc3339(opens_at), "paused": true,
@@ -88,7 +90,8 @@ impl<'a> QueueSale<'a> {
             }
             let_time_pass(POLL_INTERVAL).await;
             if rng.below(10) == 0 {
-                // An attempt to skip the queue. If it succeeds, the events must show an earlier admission.
+                // Try to reserve while still waiting. If this succeeds, the buyer must have just been
+                // admitted, which `violations` checks against the events.
                 let response = client.call(rng, &reserve).await;
                 assert!(
                     response.status == 201 || response.str_field("code") == "not_admitted",
@@ -122,7 +125,7 @@ impl<'a> QueueSale<'a> {
                 .await;
             self.orders.set(self.orders.get() + 1);
         } else {
-            // The admission can end during an election.
+            // The admission has a time limit, which can run out during a Raft leader election.
             assert_eq!(response.str_field("code"), "not_admitted", "{response:?}");
             let place = ApiRequest::get(format!("/v1/groups/{}/queue", self.product)).buyer(buyer);
             wait_until("the refused buyer's admission has expired", TIMEOUT, || async {

@@ -1,4 +1,4 @@
-//! Checks that a queue or waitlist served every acknowledged entry once, and in order.
+//! Checks that a queue or waitlist served each buyer whose join it acknowledged exactly once, and in order.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -6,15 +6,15 @@ use std::time::Instant;
 /// What a buyer knows about an acknowledged entry.
 pub(super) struct AcknowledgedEntry {
     pub(super) buyer: String,
-    /// When the join request was first sent. `None` if the buyer may have joined before the queue opened,
-    /// because those entries are shuffled.
+    /// When the join request was first sent. `None` if the buyer may have joined before the queue opened: the
+    /// queue shuffles such buyers, so their join order does not matter.
     pub(super) sent_at: Option<Instant>,
     pub(super) acknowledged_at: Instant,
     /// The positions (number of buyers ahead) that the buyer saw before anyone was served.
     pub(super) initial_positions: BTreeSet<u64>,
 }
 
-/// Compares `entries` with the buyers in the order in which they were `served`.
+/// Checks `entries` against `served_buyers`, which is in service order. Returns one message per violation.
 pub(super) fn violations(entries: &[AcknowledgedEntry], served_buyers: &[&str]) -> Vec<String> {
     let served_position =
         |entry: &AcknowledgedEntry| served_buyers.iter().position(|&buyer| buyer == entry.buyer);

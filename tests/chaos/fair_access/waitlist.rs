@@ -1,4 +1,5 @@
-//! Buyers who wait for a sold-out product and accept or decline their offers, while the product is restocked.
+//! Simulates buyers on the waitlist of a sold-out product while the product is restocked. Each buyer is
+//! eventually offered a reservation, and confirms or cancels it.
 
 use std::cell::Cell;
 use std::future::ready;

@@ -1,5 +1,5 @@
-//! Audit, cluster status and readiness while nodes are down: unreachable nodes are listed, and without a quorum
-//! no leader is reported and `/readyz` fails.
+//! Tests the audit, cluster status and readiness endpoints while nodes are down. The audit must list the
+//! unreachable nodes. Without a quorum, the status must show no leader and `/readyz` must fail.
 
 use std::time::Duration;
 

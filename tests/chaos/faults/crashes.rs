@@ -1,4 +1,4 @@
-//! Kills nodes under load: the leader or all nodes, in clusters of one, three and five.
+//! Kills the leader or all nodes under load, in clusters of one, three and five nodes.
 
 use std::time::{Duration, Instant};
 
@@ -8,9 +8,9 @@ use cluster::{
     assert_no_violations, by_test_run_length, count_ambiguous, count_granted, is_full_test_run,
 };
 
-/// Units per product, in the tests that restock.
+/// Units per product, in the tests whose load creates a new product whenever one sells out.
 const STOCK: u64 = 150;
-/// Minimum election timeout for the test of fast failover. It is far longer than that test takes.
+/// An election timeout so long that a test can tell whether a failover waited for it.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns a load profile that keeps many requests in flight at the time of a kill.

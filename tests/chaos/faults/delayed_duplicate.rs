@@ -8,8 +8,8 @@ use cluster::{Cluster, ClusterSettings, Product, ReserveAttempt, let_time_pass};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// Time that the buyer waits before retrying on another node. Must be long enough for the node to detect the
-/// pause.
+/// Time that the buyer waits before retrying on another node. It must be long enough that the paused node
+/// notices, when it resumes, that it was paused.
 const CLIENT_TIMEOUT: Duration = Duration::from_millis(300);
 
 #[tokio::test]

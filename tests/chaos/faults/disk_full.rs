@@ -1,4 +1,4 @@
-//! A node's disk fills up. The load consists of holds (unpaid reservations).
+//! Tests a node whose disk fills up while buyers create holds (unpaid reservations).
 
 use std::time::Duration;
 
@@ -11,13 +11,13 @@ use cluster::{
 /// The shard whose preferred leader is node 1.
 const SHARD: u16 = 0;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
-/// Time allowed for the load to fill a segment on a busy machine.
+/// Time allowed for the load to fill a segment of the write-ahead log on a busy machine.
 const SEGMENT_FILL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Number of holds that the paused follower misses, enough to disqualify it as the target of a leadership
 /// transfer.
 const MISSED_HOLDS: u32 = 100;
-/// Number of holds that fills more than two 2 MiB segments. Each hold is its own entry and takes at least one
-/// page.
+/// Number of holds that fills more than two 2 MiB segments. Each hold is its own log entry and takes at least
+/// one 4 KiB page.
 const HOLDS_MAX: u64 = 1_100;
 
 #[tokio::test]
@@ -114,7 +114,7 @@ async fn node_with_full_disk_leads_when_no_other_can() {
     .await;
 }
 
-/// Starts a cluster in which node 1 has a disk that can be filled, and leads the shard of the returned product.
+/// Starts a cluster in which node 1 has a disk that can be filled. Node 1 leads the returned product's shard.
 async fn start_with_small_disk(segment_bytes: u32) -> (Cluster, SmallDisk, Product) {
     let mut cluster = Cluster::prepare(ClusterSettings { segment_bytes, ..ClusterSettings::default() });
     // Large enough that the load does not fill the disk while a test waits for the node to report free space.

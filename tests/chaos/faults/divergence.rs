@@ -1,4 +1,4 @@
-//! A node whose state has diverged exits once a quorum disagrees with it, and not earlier.
+//! Tests that a node whose state has diverged exits once a quorum disagrees with it, and not earlier.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -93,7 +93,7 @@ async fn two_differing_nodes_keep_running_until_third_breaks_tie() {
     }
 }
 
-/// Waits until `node` has found `count` replicas of the shard to differ from its own.
+/// Waits until `node` reports that `count` other replicas of the shard differ from its own replica.
 async fn wait_for_differing_replicas(cluster: &Cluster, node: u64, count: u64) {
     wait_until(&format!("node {node} reports {count} differing replicas"), WAIT_TIMEOUT, || async {
         cluster.api.metric_sum(node, "flashsale_raft_differing_replicas", "shard=\"0\"").await == Some(count)
@@ -101,8 +101,8 @@ async fn wait_for_differing_replicas(cluster: &Cluster, node: u64, count: u64) {
     .await;
 }
 
-/// Simulates memory corruption (valid checksums, different content) in the log of a stopped node: adds one unit
-/// to the stock in the shard's last `PutProduct` command.
+/// Simulates memory corruption (valid checksums, different content) in the log of a stopped node: adds one
+/// unit to the stock in the shard's last `PutProduct` command.
 async fn corrupt_stock_in_log(cluster: &Cluster, node: u64) {
     cluster.timeline.record(format!("alter the log of {node}"));
     let options = Options { segment_bytes: ClusterSettings::default().segment_bytes, ..Options::default() };

@@ -11,9 +11,9 @@ use cluster::{
 use super::holds::{assert_expire_on_time, poll_until_expired, reserve_for_buyers};
 
 const HOLDS: u64 = 40;
-/// Time between the kill and the first expiry. It is too short for an election to finish.
+/// Time between killing the leader and the first hold's expiry. It is too short for an election to finish.
 const KILL_LEAD_TIME: Duration = Duration::from_millis(150);
-/// Duration of the full outage.
+/// How long all nodes stay down in the full outage test.
 const DOWNTIME: Duration = Duration::from_millis(2_500);
 
 #[tokio::test]
@@ -27,8 +27,8 @@ async fn holds_expire_on_time_across_failover() {
     let leader = cluster.leader_of("shoe").await;
     let pollers = poll_until_expired(&cluster.api, holds);
     tokio::time::sleep_until((first_grant_at + hold_duration - KILL_LEAD_TIME).into()).await;
-    // Blackhole the links first. Otherwise closed connections would trigger fast failover, and no hold would
-    // be due during the outage.
+    // Blackhole the leader's links first. Otherwise the followers would see its connections close and elect a
+    // new leader at once, before any hold is due to expire.
     cluster.set_node_links(leader, LinkState::Blackhole);
     cluster.kill(&[leader]);
     let killed_at = Instant::now();

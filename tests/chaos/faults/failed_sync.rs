@@ -1,4 +1,5 @@
-//! A failed sync exits the process. The test runs the write-ahead log on a simulated disk in a child process.
+//! Tests that a failed fsync of the write-ahead log exits the process. The log runs on a simulated disk in a
+//! child process.
 
 use std::path::Path;
 use std::process::Command;

@@ -1,5 +1,5 @@
-//! Damaged files. With a corrupt or missing file, the node refuses to start and reports the file and offset,
-//! while the other two keep serving. A torn final write is discarded.
+//! Tests damaged data files. A node with a corrupt or missing file refuses to start and reports the file and
+//! offset, while the other two nodes keep serving. A torn final write is discarded.
 
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ use raft::log::{Log, Options};
 /// Offset of the log byte to corrupt. It is in the third or fourth frame (unit of writing), or earlier if the
 /// first frames are long. It is never in the last frame, where damage would count as a torn write.
 const CORRUPT_BYTE_OFFSET: u64 = 3 * 4_096 + 1_000;
-/// The shard to which the torn frame belongs.
+/// The shard for which `append_torn_frame` writes a partial frame.
 const SHARD: u16 = 0;
 
 #[tokio::test]

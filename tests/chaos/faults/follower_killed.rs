@@ -1,5 +1,5 @@
-//! A killed follower catches up from the log, or from a snapshot if the entries it needs were purged, even
-//! if it is killed again during the transfer.
+//! Tests that a killed follower catches up after a restart. It uses the leader's log, or a snapshot if the
+//! entries it needs were purged. It must also recover from a second kill during the snapshot transfer.
 
 use std::future::ready;
 use std::time::{Duration, Instant};
@@ -34,7 +34,8 @@ async fn killed_follower_catches_up_from_log() {
 async fn follower_behind_purge_point_catches_up_from_snapshot() {
     let mut cluster = Cluster::start(ClusterSettings::with_small_log()).await;
     let mut probe = AvailabilityProbe::start(&cluster).await;
-    // Maximize the command rate while keeping few holds.
+    // Buyers never pause and cancel most reservations, so the log grows fast while few reservations stay
+    // open.
     let profile =
         LoadProfile { buyers: 64, pause: Duration::ZERO, cancel_percent: 90, ..LoadProfile::default() };
     let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), profile).await;
@@ -74,8 +75,8 @@ async fn follower_killed_during_snapshot_transfer_recovers() {
         let files = std::fs::read_dir(&snapshots).expect("a directory");
         files.flatten().any(|file| file.file_name().to_string_lossy().ends_with("unfinished"))
     };
-    // Each chunk waits for the previous one to be acknowledged, so the delay leaves time to kill the follower
-    // mid-transfer.
+    // The leader sends a snapshot chunk only after the previous chunk is acknowledged. Delaying the link
+    // therefore leaves time to kill the follower mid-transfer.
     cluster.set_link(leader, follower, LinkState::Delayed(Duration::from_millis(80)));
     for _ in 0..by_test_run_length(2, 3) {
         cluster.start_node(follower);
@@ -110,7 +111,8 @@ async fn sell_until_purged(
     })
     .await;
     let records = load.stop().await;
-    // The purge may be delayed until a send to the follower fails.
+    // The leader may postpone the purge until a send to the dead follower fails, so wait for the purge
+    // itself.
     cluster.node(leader).wait_for_log("purge log").await;
     records
 }

@@ -1,5 +1,5 @@
-//! Graceful shutdown: readiness fails first, the leader transfers leadership and drains its requests, and the
-//! stop message is logged last.
+//! Tests graceful shutdown. A node first fails its readiness check, then transfers leadership and finishes
+//! its requests, and finally logs that it has stopped.
 
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
@@ -11,7 +11,7 @@ use cluster::{
 use rustix::process::Signal;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Message logged when leadership is returned to a shard's preferred leader.
+/// Message that a leader logs when it hands a shard back to the node that normally leads it.
 const TRANSFER_MESSAGE: &str = "transferring leadership to the preferred leader";
 /// Time allowed for a node without a quorum to stop. It is shorter than the leadership transfer timeout, so
 /// the test fails if the node waits for a transfer.
@@ -22,7 +22,8 @@ const HANDOVER_TIME_MAX: Duration = Duration::from_secs(4);
 
 #[tokio::test]
 async fn node_fails_readiness_before_closing_and_logs_stop_last() {
-    // The drain notice is longer than the delay before leadership is returned to a healthy preferred leader.
+    // After SIGTERM, the node keeps serving for `drain_notice`. Four seconds is long enough that the other
+    // nodes would hand leadership back to it if they mistook it for healthy.
     let limits_toml = "drain_notice = \"4s\"\n";
     let mut cluster =
         Cluster::start(ClusterSettings { limits_toml, ..ClusterSettings::whole_machine() }).await;

@@ -18,12 +18,12 @@ pub(crate) struct GrantedHold {
     duration: Duration,
     pub(crate) requested_at: Instant,
     pub(crate) granted_at: Instant,
-    /// The node that responded with the grant.
+    /// The node that answered the reservation request.
     pub(crate) node: u64,
 }
 
-/// Concurrently reserves one unit of `product` for each of `buyers`, trying `node` first. `duration` must
-/// match the product's hold duration.
+/// Concurrently reserves one unit of `product` for each buyer number in `buyers`, trying `node` first.
+/// `duration` must equal the time for which the product's holds last.
 pub(crate) async fn reserve_for_buyers(
     api: &Api,
     node: u64,

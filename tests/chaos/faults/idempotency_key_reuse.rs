@@ -1,4 +1,4 @@
-//! Reuse of an idempotency key: on several nodes at once, across a failover, and with a different body.
+//! Tests reuse of an idempotency key: on several nodes at once, across a failover, and with a different body.
 
 use std::collections::BTreeSet;
 use std::future::ready;
@@ -110,7 +110,8 @@ async fn send_to_all_nodes(cluster: &Cluster, attempt: &ReserveAttempt) -> Vec<A
     futures_util::future::join_all(NODES.map(|node| cluster.api.call(node, &request))).await
 }
 
-/// Asserts that all responses grant the same reservation and all but one are replays. Returns its id.
+/// Asserts that all responses grant the same reservation and all but one are replays. Returns the
+/// reservation's id.
 fn assert_single_grant(responses: Vec<ApiResponse>) -> String {
     let id = responses[0].str_field("id").to_owned();
     assert!(

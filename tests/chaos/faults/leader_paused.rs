@@ -1,4 +1,4 @@
-//! Pauses the leader under load until it is replaced, then resumes it with stale state.
+//! Pauses the Raft leader's process under load until another node leads, then resumes it with stale state.
 
 use std::time::{Duration, Instant};
 
@@ -40,8 +40,8 @@ async fn paused_leader_sells_nothing_twice() {
     assert_no_violations(&grant_order::violations(&records));
 }
 
-/// Pauses the leader until a new leader grants reservations, then resumes it. The cluster must recover in
-/// time after the pause and after the resume.
+/// Pauses the leader until a new leader grants reservations, then resumes it. Asserts that the cluster
+/// becomes available within the probe's time limit, both after the pause and after the resume.
 async fn pause_leader(cluster: &mut Cluster, probe: &mut AvailabilityProbe) {
     let leader = cluster.leader_of("shoe").await;
     let others = cluster.other_nodes(leader);

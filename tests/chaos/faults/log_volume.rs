@@ -1,4 +1,4 @@
-//! Peers log an unreachable node once, and log once more when it reconnects.
+//! Tests that each node logs an unreachable peer only once, and logs once more when the peer reconnects.
 
 use std::future::ready;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! A node that restarts without its data directory or log, or from an older copy, may have lost acknowledged
-//! writes. It is rejected or refuses to start.
+//! Tests restarting a node without its data directory, without its log, or from an older copy of its data.
+//! Such a node may have lost acknowledged writes, so it must refuse to start or be rejected by the cluster.
 
 use std::path::Path;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use cluster::{BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, ShardState, wait_until};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
-/// Number of entries that a follower may lag under load.
+/// A follower counts as caught up under load if it lags by at most this many log entries.
 const LAG_ENTRIES_MAX: u64 = 64;
 
 #[tokio::test]

@@ -1,4 +1,5 @@
-//! Startup errors: the node reports the cause in one line, exits with code 1 and changes nothing on disk.
+//! Tests startup errors. The node must report the cause in one line, exit with code 1 and change nothing on
+//! disk.
 
 use std::future::ready;
 use std::net::TcpListener;
@@ -45,7 +46,8 @@ async fn prefault_failure_does_not_prevent_startup() {
     let mut cluster = Cluster::prepare(ClusterSettings::light_load());
     cluster.node(1).set_env("FLASHSALE__STORAGE__PREFAULT_BYTES", 1_u64 << 30);
     let cases = [
-        // The limit is 1.25 GiB, in KiB. The node may prefault three quarters of the amount above 1 GiB.
+        // `ulimit -d` takes KiB, so the memory limit is 1.25 GiB. The node may prefault (touch in advance)
+        // three quarters of the amount above 1 GiB, which is 192 MiB.
         (r#"ulimit -d 1310720 && exec "$@""#, "prefaulting only 201326592 bytes"),
         (r#"MIMALLOC_PURGE_DELAY=10 exec "$@""#, "start the node with MIMALLOC_PURGE_DELAY=-1"),
     ];

@@ -1,5 +1,5 @@
-//! One node's wall clock is off by an hour or a day, or keeps jumping, while that node or another leader is
-//! killed. Holds (unpaid reservations) must expire on time and never early.
+//! Tests that holds (unpaid reservations) expire on time, and never early, when one node's wall clock is
+//! wrong. The clock is off by an hour or a day, or keeps jumping. Meanwhile a shard leader is killed.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -17,14 +17,14 @@ const SKEWED_NODE: u64 = 2;
 const SKEWED_SHARD: usize = 1;
 /// Number of holds per shard that expire in each scenario.
 const SHORT_HOLD_COUNT: u64 = 8;
-/// Duration of the holds that must not expire. Shorter than the skew, so trusting the skewed clock would
-/// expire them.
+/// Duration of the holds that must not expire. It is shorter than the skew, so a node that trusted the skewed
+/// clock would expire them.
 const LONG_HOLD_DURATION: Duration = Duration::from_secs(1_800);
 const LONG_HOLD_COUNT: u64 = 30;
 /// Time between the kill and the first expiry.
 const KILL_LEAD_TIME: Duration = Duration::from_millis(400);
 const JUMP_INTERVAL: Duration = Duration::from_millis(15);
-/// Allowed difference between an id's timestamp and the skewed time.
+/// Allowed difference between the timestamp in a reservation id (a UUIDv7) and the skewed clock's time.
 const ID_TOLERANCE_MS: u64 = 2_000;
 /// Time allowed for the preferred leader to take over on a loaded machine.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
@@ -37,17 +37,16 @@ const SHARDS: u16 = 3;
 #[derive(Clone, Copy, Debug)]
 struct ClockOffsetsMs(&'static [i64]);
 
-/// The leader to kill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum LeaderToKill {
     /// The skewed node. It restarts with the same skew and regains leadership.
     Skewed,
-    /// Another node, so that the skewed clock is one of only two that remain.
+    /// Another node, so that the skewed node is one of only two nodes that are still running.
     Other,
 }
 
-/// Scenarios, run in order. A scenario that kills the skewed node waits until that node leads its preferred
-/// shard.
+/// The scenarios, run in order. A scenario that kills the skewed node first waits until that node leads
+/// `SKEWED_SHARD`.
 const SCENARIOS: [(ClockOffsetsMs, LeaderToKill); 5] = [
     (ClockOffsetsMs(&[HOUR_MS]), LeaderToKill::Skewed),
     (ClockOffsetsMs(&[-HOUR_MS]), LeaderToKill::Other),
@@ -123,7 +122,6 @@ async fn run_scenario(
     skew_task.stop().await;
 }
 
-/// Returns one product per shard.
 fn product_per_shard(name: &str, stock: u64, hold: Duration) -> Vec<Product> {
     (0..SHARDS).map(|shard| Product::on_shard(shard, name, stock).with_hold_seconds(hold.as_secs())).collect()
 }
@@ -148,7 +146,8 @@ async fn create_and_reserve_products(
     holds
 }
 
-/// Asserts that the skew took effect, using the timestamps in the ids that the node generated.
+/// Asserts that the skew took effect, using the timestamps in the reservation ids that the skewed node
+/// generated.
 fn assert_ids_show_skew(holds: &[GrantedHold], ClockOffsetsMs(skew_ms): ClockOffsetsMs) {
     let now = SystemTime::now()
         .duration_since(SystemTime::UNIX_EPOCH)

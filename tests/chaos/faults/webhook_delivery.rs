@@ -1,4 +1,4 @@
-//! Webhook delivery to an endpoint that sometimes fails, while leaders are killed.
+//! Tests webhook delivery to an endpoint that sometimes fails, while shard leaders are killed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::IntoFuture;
@@ -48,7 +48,8 @@ fn parse_event_ids(events: &Value) -> Vec<EventId> {
 
 /// Returns an event's shard and sequence number.
 fn shard_and_sequence(event: &EventId) -> (ShardId, u64) {
-    // Clear the top two bits, which are the same in every id.
+    // An event id is a UUID that stores the sequence number in place of its random bits. Clear the top two
+    // bits, which are the UUID variant.
     (event.shard(), event.random_bits() << 2 >> 2)
 }
 

@@ -1,4 +1,5 @@
-//! Card payments that run during the random mix of faults. The provider simulator injects its own faults.
+//! Runs card payments during each round of the chaos test that mixes random faults. The simulated payment
+//! provider injects further faults of its own.
 
 use std::time::Duration;
 
@@ -9,14 +10,15 @@ use cluster::{
 };
 use tokio::task::JoinHandle;
 
-/// Stock of each round's product.
+/// Stock of the product that each round creates.
 const STOCK: u64 = 12;
 const CUSTOMERS: usize = 16;
 const CONCURRENCY: usize = 4;
-/// Time allowed for payment tasks to finish. Retry backoff doubles up to one minute.
+/// Time allowed for payment tasks to finish. It is long because their retry backoff grows to one minute.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Card sequences to choose from. Each sequence ends with a card that passes authentication if challenged.
+/// Each customer tries the cards of one of these sequences in order. The last card of each sequence passes
+/// 3-D Secure authentication if challenged.
 const CARD_SEQUENCES: [&[TestCard]; 5] = [
     &[TestCard::GOOD.passing_auth()],
     &[TestCard::GOOD.passing_auth()],
@@ -103,7 +105,7 @@ impl CardPayments {
         self.paid_count() > 0 && self.provider.fault_counts().iter().any(|&count| count > 0)
     }
 
-    /// Formats the totals so far.
+    /// Formats the numbers of payments and provider faults so far.
     pub(crate) fn summary(&self) -> String {
         let faults: u64 = self.provider.fault_counts().iter().sum();
         format!("{} of {} paid by card, {faults} provider faults", self.paid_count(), self.records.len())

@@ -1,4 +1,4 @@
-//! Process, network and clock faults for the random mix.
+//! The process, network and clock faults that the chaos test injects at random.
 
 use std::time::Duration;
 
@@ -49,8 +49,8 @@ pub(crate) struct Nemesis<'a> {
 }
 
 impl Nemesis<'_> {
-    /// Injects a fault, biased toward the leader, and then heals it. Clock skew persists until the next clock
-    /// fault.
+    /// Injects a fault and then heals it. The leader is the most likely victim. Clock skew is not healed: it
+    /// persists until the next clock fault.
     pub(crate) async fn inject(&mut self, fault: Fault, leader: u64) {
         let victim = if self.rng.below(2) == 0 { leader } else { self.rng.pick(&NODES) };
         let [one, other] = self.cluster.other_nodes(victim);
@@ -107,8 +107,8 @@ impl Nemesis<'_> {
 
     /// Sets or clears the clock skew, always on the same node.
     ///
-    /// The cluster cannot tolerate two wrong clocks. Even if one node's clock were reset, its old readings
-    /// could still be in flight when another node's clock is skewed.
+    /// The cluster tolerates only one wrong clock. Resetting one node's clock before skewing another would
+    /// not be safe, because messages with the first node's wrong timestamps could still be in flight.
     fn skew_clock(&mut self) {
         let node = NODES[usize::try_from(self.cluster.seed % 3).expect("below three")];
         let magnitude = self.rng.pick(&SKEWS_MS);

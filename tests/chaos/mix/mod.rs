@@ -1,4 +1,5 @@
-//! Seeded random mix of process, network, clock and payment provider faults under load.
+//! Tests the cluster under load with a seeded random mix of process, network, clock and payment provider
+//! faults.
 //!
 //! For the long version, run `FLASHSALE_MINUTES=60 FLASHSALE_SEED=7 cargo test --test chaos mix:: --
 //! --nocapture`. Set `FLASHSALE_BIN` to test a different binary, which must be built with the `clock-offset`
@@ -22,8 +23,9 @@ use fault::{FAULTS, Fault, Nemesis};
 const STOCK: u64 = 60;
 /// Number of faults between invariant checks.
 const FAULTS_PER_ROUND: usize = 5;
-/// Default duration of the run, which `FLASHSALE_MINUTES` overrides. A short run stops earlier, once a
-/// request has been interrupted, a payment has succeeded and a provider fault has fired.
+/// Default duration of the run, which `FLASHSALE_MINUTES` overrides. Unless that variable is set or the full
+/// test suite is running, the run stops as soon as a request has been interrupted, a payment has succeeded
+/// and a payment provider fault has fired.
 const DEFAULT_RUN_MINUTES: f64 = 0.5;
 /// Upper bound of the random delay before a fault.
 const FAULT_DELAY_MS_MAX: u64 = 500;

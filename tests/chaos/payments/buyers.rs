@@ -1,9 +1,9 @@
-//! Seeded generation of customers: their product, cards and checkout flow.
+//! Generates test customers from a seed: the product that each buys, their cards and their checkout flow.
 
 use cluster::{Customer, TestCard, TestRng};
 
-/// Card sequences, each with the percentage of customers that use it. Cardholders pass any 3-D Secure
-/// challenge, except with `AUTH_FAILS`.
+/// The sequences of cards that customers try, each with the percentage of customers that use it. Cardholders
+/// pass any 3-D Secure challenge, except with `AUTH_FAILS`.
 const WEIGHTED_CARD_SEQUENCES: [(u64, &[TestCard]); 8] = [
     (44, &[GOOD_CARD]),
     (12, &[TestCard::INSUFFICIENT_FUNDS, GOOD_CARD]),
@@ -39,7 +39,7 @@ pub(crate) struct ProductIds {
     pub(crate) short_hold: String,
 }
 
-/// Generates customer `number`. With `allow_abandon`, some customers never respond to the challenge.
+/// Generates customer `number`. With `allow_abandon`, some customers never answer their 3-D Secure challenge.
 pub(crate) fn generate_customer(
     seed: u64,
     number: usize,

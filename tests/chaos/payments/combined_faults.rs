@@ -1,10 +1,10 @@
-//! Payments under all faults at once: failed, lost and stalled provider calls; dropped, duplicated, late and
-//! forged webhooks; slow or absent buyers; refunds; and node kills. Everything must settle, and the
-//! provider's ledger must show no duplicate, unmatched or late charge.
+//! Tests payments under all faults at once. Calls to the payment provider fail, get lost or stall. Webhooks
+//! are dropped, duplicated, late or forged. Buyers are slow or absent, orders are refunded, and nodes are
+//! killed. Every payment must settle, and the provider's ledger must show no duplicate, unmatched or late
+//! charge.
 //!
 //! For the long version, run `FLASHSALE_PAYMENTS=1000 FLASHSALE_SEED=7 cargo test --test chaos payments:: --
-//! --nocapture`. It adds buyers that abandon authentication, and more calls that outlast the client's
-//! timeout.
+//! --nocapture`. It adds buyers that abandon card authentication, and more provider calls that time out.
 
 use std::future::ready;
 use std::sync::Arc;
@@ -33,13 +33,14 @@ pub(super) const DEFAULT_PAYMENT_COUNT: usize = 150;
 /// Minimum number of payments in a long run.
 const LONG_RUN_PAYMENTS_MIN: usize = 500;
 const CONCURRENCY: usize = 32;
-/// Minimum number of payments in flight before a kill cycle starts.
+/// Minimum number of payments in flight before nodes are killed.
 const IN_FLIGHT_MIN: u64 = 8;
-/// Hold duration of the product whose holds reach their expiry time during payment.
+/// How long reservations of the short-hold product last. They reach their expiry time during payment.
 const SHORT_HOLD_SECONDS: u64 = 5;
 /// Time allowed for enough checkouts to complete before the next kill.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(120);
-/// Time allowed for a payment: the two-minute payment window, plus a cancellation whose responses are lost.
+/// Time allowed for a payment. It covers the server's two-minute limit for paying, plus the time to cancel
+/// the payment when the provider's responses are lost.
 const PAYMENT_TIMEOUT: Duration = Duration::from_secs(300);
 /// Interval for rechecking succeeded refunds. It is short, so that a later failure is found during the test
 /// even if its webhook is dropped.
@@ -118,7 +119,7 @@ async fn payments_settle_under_combined_faults() {
     );
 }
 
-/// Creates the short-hold product on a different shard and starts sampling its stock.
+/// Creates the short-hold product on a different shard from `PRODUCT`, and starts sampling its stock.
 async fn create_short_hold_product(cluster: &Cluster, payments: usize) -> (ProductIds, StockSampler) {
     let other_shard = (shard_of(PRODUCT) + 1) % 3;
     let short = Product::on_shard(other_shard, "dash", payments as u64)
@@ -129,7 +130,8 @@ async fn create_short_hold_product(cluster: &Cluster, payments: usize) -> (Produ
     (products, StockSampler::start(&cluster.api, short.stock, move || short.id.clone()))
 }
 
-/// Runs all customers, `CONCURRENCY` at a time. Polling an abandoned payment does not hold a permit.
+/// Runs all customers' sessions, `CONCURRENCY` at a time. A customer who has abandoned a payment and only
+/// polls for its result does not count towards that limit.
 async fn run_sessions(
     runner: SessionRunner,
     customers: Vec<Customer>,
@@ -150,8 +152,8 @@ async fn run_sessions(
     join_all(sessions).await.into_iter().map(|session| session.expect("buyer task does not panic")).collect()
 }
 
-/// Runs kill cycles while payments are in flight. Each picks one of the products at random. Odd cycles kill
-/// the leader of its shard, and even cycles kill random nodes.
+/// Repeatedly kills and restarts nodes while payments are in flight. Each cycle picks a product at random.
+/// Odd cycles kill the leader of that product's shard, and even cycles kill random nodes.
 async fn run_kill_cycles(
     cluster: &mut Cluster,
     runner: &SessionRunner,

@@ -1,4 +1,4 @@
-//! Checks that a run exercised every scenario often enough.
+//! Checks that a run of the payment chaos test exercised every scenario often enough.
 
 use cluster::{HoldState, KillCycle};
 
@@ -13,7 +13,7 @@ pub(crate) const PAYMENTS_PER_KILL_CYCLE: usize = 50;
 pub(crate) struct ScenarioCoverage {
     payments: usize,
     orders: usize,
-    /// Orders authorized after the hold's expiry time.
+    /// Orders whose payment was authorized after the reservation's expiry time.
     late_orders: usize,
     /// Orders cancelled because the capture failed.
     failed_captures: usize,

@@ -13,7 +13,7 @@ use cluster::{
 };
 use serde_json::json;
 
-/// Delay between events. Shorter than a payment takes.
+/// Delay between events. It is shorter than a payment, so that events arrive while payments are in progress.
 const SEND_INTERVAL: Duration = Duration::from_millis(100);
 const EVENT_TYPES: [&str; 5] = [
     "payment_intent.succeeded",
@@ -22,10 +22,10 @@ const EVENT_TYPES: [&str; 5] = [
     "charge.captured",
     "charge.refunded",
 ];
-/// Age of a stale signature. It exceeds the nodes' tolerance.
+/// Age of a stale signature. It exceeds the maximum age that the nodes accept.
 const STALE_SIGNATURE_AGE: Duration = Duration::from_secs(600);
 
-/// Results of the forged events.
+/// How the nodes responded to the forged events.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ForgeryResults {
     /// Number of invalid events that were correctly rejected.
@@ -79,10 +79,11 @@ async fn send_forged_events(
         let signature = sign(&provider, intent, &event, forgery);
         let url = format!("http://{}{PROVIDER_WEBHOOK_PATH}", rng.pick(&addresses));
         let response = http.post(url).header("Stripe-Signature", signature).body(event.clone()).send().await;
-        // The node may have been killed.
+        // Ignore a failed request, because the test may have killed the node.
         let Ok(response) = response else { continue };
         match (forgery, response.status().as_u16()) {
-            // There is no leader or the outcome is unknown. The real provider would retry.
+            // These statuses mean that there is no leader or that the outcome is unknown. They are not
+            // violations, because the real provider would retry.
             (_, 503 | 504) => {}
             (Forgery::FalseContent, 200) => results.accepted += 1,
             (Forgery::WrongSecret | Forgery::Stale, 400) => results.rejected += 1,

@@ -1,6 +1,6 @@
-//! Payments under node failures. Nodes fail either between a provider call and the commit of its result, or
-//! at random times. The random failures are combined with provider faults, or with changes to reservations
-//! and orders.
+//! Tests payments while nodes fail. Some tests stop a node after it calls the payment provider but before the
+//! result is committed. Others stop nodes at random times, while the provider has faults or while
+//! reservations and orders are being changed.
 
 mod buyers;
 mod combined_faults;

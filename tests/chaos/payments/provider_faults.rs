@@ -1,7 +1,7 @@
-//! Fault script for the provider simulator.
+//! Generates the fault script that tells the payment provider simulator which faults to inject.
 //!
-//! Each request fault fires once for every write step (a kind of provider call that changes state), on a
-//! request chosen by the seed. It also fires at random.
+//! In a script, a "step" is a kind of provider API call. Each fault in `REQUEST_FAULTS` is guaranteed to fire
+//! once for each of `WRITE_STEPS`, on a request chosen by the seed. It also fires at random.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,8 @@ const REQUEST_FAULTS: [(&str, &str, f64); 11] = [
     ("stall_before", "milliseconds = 1500", 0.01),
     ("stall_after", "milliseconds = 1500", 0.01),
 ];
-/// The stall of a short run, as (step, milliseconds). It exceeds the client's timeout for that step.
+/// The call that a short test run stalls, as (step, milliseconds). The stall exceeds a node's timeout for
+/// that call.
 const SHORT_RUN_STALL: (&str, u64) = ("create", 21_000);
 const LONG_RUN_STALLS: [(&str, u64); 5] =
     [("create", 21_000), ("confirm", 61_000), ("capture", 81_000), ("cancel", 81_000), ("refund", 81_000)];
@@ -49,8 +50,8 @@ const WEBHOOK_FAULTS: [(&str, &str, f64); 5] = [
     ("webhook_delay", "seconds = 4", 0.2),
 ];
 
-/// Number of a step's first requests among which each guaranteed fault is placed. Even the smallest run has
-/// more refunds than this number.
+/// A guaranteed fault hits the nth request of its step, where n is at most this number. Even the smallest run
+/// makes more refund requests than this.
 const GUARANTEED_FAULT_NTH_MAX: u64 = 10;
 /// For one in this many orders, the authorization expires before the capture.
 const EXPIRE_AUTH_EVERY_NTH_ORDER: u64 = 11;
@@ -67,8 +68,8 @@ pub(crate) struct ProviderFaults {
 }
 
 impl ProviderFaults {
-    /// Generates the faults for a seed. A long run adds stalls beyond the client's timeout for every write
-    /// step.
+    /// Generates the faults for a seed. A long run also stalls every write step until the calling node times
+    /// out.
     pub(crate) fn new(seed: u64, is_long_run: bool) -> ProviderFaults {
         let mut faults = ProviderFaults { rules: Vec::new() };
         faults.add_expired_authorizations();
@@ -106,7 +107,7 @@ impl ProviderFaults {
 
     fn add_stalls(&mut self, is_long_run: bool) {
         let stalls: &[(&str, u64)] = if is_long_run { &LONG_RUN_STALLS } else { &[SHORT_RUN_STALL] };
-        // A short run stalls its first calls, because a stall that began late would delay the end of the
+        // A short run stalls the very first calls, because a stall that began late would delay the end of the
         // test.
         let probability = if is_long_run || is_full_test_run() { 0.02 } else { 1.0 };
         for &(step, ms) in stalls {
@@ -143,7 +144,7 @@ impl ProviderFaults {
         counts
     }
 
-    /// Reports the required faults that never fired.
+    /// Returns a message for each fault that should have fired at least once but did not.
     pub(crate) fn unfired_faults(&self, provider: &ProviderSimulator) -> Vec<String> {
         let fire_counts = self.fire_counts(provider);
         let request_faults =

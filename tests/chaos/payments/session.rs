@@ -1,5 +1,5 @@
-//! One buyer's session: a payment with an optional refund, or an abandoned payment that is polled until it
-//! ends.
+//! Runs one buyer's session in a chaos test. The buyer either pays and possibly gets a refund, or abandons
+//! the payment. An abandoned payment is polled until it ends.
 
 use std::time::{Duration, SystemTime};
 
@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 const REFUND_PERCENT: u64 = 30;
 /// Interval at which an abandoned payment is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Time allowed for an abandoned payment to end: the two-minute payment window, plus a cancellation whose
-/// responses are lost.
+/// Time allowed for an abandoned payment to end. It covers the two minutes that a buyer has to pay, plus the
+/// retries of a cancellation whose responses from the provider are lost.
 const ABANDONED_TIMEOUT: Duration = Duration::from_secs(420);
 
 /// Result of a buyer's session.
@@ -59,13 +59,13 @@ pub(crate) struct SessionRunner {
 }
 
 impl SessionRunner {
-    /// Runs a customer's checkout and randomly refunds the order.
+    /// Runs a customer's checkout, then refunds the order with a probability of `REFUND_PERCENT`.
     pub(crate) async fn run(&self, customer: &Customer, number: usize) -> BuyerSession {
         let mut rng = TestRng::new(self.seed, (2 << 32) + number as u64);
         let record = self.checkout.run(customer, number as u64).await;
         let refund = match &record.hold_state {
-            // This card is rare, so always refund its orders. The run must include a refund that fails after
-            // restocking.
+            // The test must include a refund that fails after its units were restocked. Few customers use the
+            // card whose refunds fail, so refund all their orders.
             HoldState::Paid { order } if pays_with(customer, TestCard::REFUND_FAILS) => {
                 self.request_refund(order, rng.pick(&NODES), None, true).await
             }
@@ -139,7 +139,7 @@ fn pays_with(customer: &Customer, card: TestCard) -> bool {
     customer.cards.last().is_some_and(|last| last.payment_method == card.payment_method)
 }
 
-/// Returns whether an authorization would still create an order.
+/// Returns whether the reservation's payment would still create an order if the card were authorized now.
 fn is_payable(reservation: &Value) -> bool {
     let status = reservation["payment"]["status"].as_str();
     status.is_some_and(|status| matches!(status, "queued" | "processing" | "requires_action"))

@@ -23,7 +23,7 @@ pub(crate) struct SettlementReader<'a> {
 /// Final state of all payments.
 #[derive(Debug, Default)]
 pub(crate) struct FinalPaymentState {
-    /// Records of the reservation requests, updated to the final hold state.
+    /// Each buyer's reservation request, updated with the final state of the reservation.
     pub(crate) records: Vec<AttemptRecord>,
     pub(crate) timings: Vec<PaymentTiming>,
     /// Total payment attempts across all reservations.
@@ -38,8 +38,9 @@ pub(crate) struct FinalPaymentState {
 }
 
 impl SettlementReader<'_> {
-    /// Lists everything unsettled: uncaptured authorizations, pending refunds, payment tasks, and orders that
-    /// differ from the ledger. Ignores refunds that take days and the tasks that poll them.
+    /// Lists everything unsettled: uncaptured authorizations, pending refunds, the nodes' unfinished payment
+    /// tasks, and orders that differ from the provider's ledger. Ignores refunds that take days and the tasks
+    /// that poll them.
     pub(crate) async fn list_unsettled(&self) -> Vec<String> {
         let ledger = self.provider.ledger();
         let uncaptured = ledger.iter().filter(|intent| intent.is_uncaptured());
@@ -140,7 +141,7 @@ impl SettlementReader<'_> {
         self.api.call(NODES[0], &request).await.body
     }
 
-    /// Returns the final hold state, or `None` if it is inconsistent with what the buyer observed.
+    /// Returns the reservation's final state, or `None` if that state contradicts what the buyer observed.
     async fn final_hold_state(
         &self,
         session: &BuyerSession,

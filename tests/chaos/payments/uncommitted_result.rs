@@ -1,5 +1,6 @@
-//! At each payment step, kills or pauses the leader after the provider has executed the call but before the
-//! result is committed. The next leader repeats the call and continues, and nothing takes effect twice.
+//! Tests a leader failure at each step of a payment. The leader is killed or paused after the payment
+//! provider has executed a call, but before Raft commits the result. The next leader must repeat the call and
+//! continue, and nothing may take effect twice.
 
 use std::future::ready;
 use std::time::{Duration, Instant};
@@ -15,7 +16,8 @@ use simulator::IntentStatus;
 const STOCK: u64 = 10;
 /// Delay of the provider's response, which leaves time to inject the fault.
 const RESPONSE_DELAY: Duration = Duration::from_secs(5);
-/// Delay before the provider executes a cancel call, which leaves time to capture the payment manually.
+/// Delay before the provider executes a cancel call. During this delay, the test captures the payment
+/// directly at the provider.
 const CANCEL_DELAY: Duration = Duration::from_secs(2);
 const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -29,7 +31,7 @@ struct StepScenario {
     is_done: fn(&LedgerIntent) -> bool,
 }
 
-/// Scenario n applies to the nth intent.
+/// Each scenario creates one payment intent, so the nth scenario owns the provider's nth intent.
 const SCENARIOS: [StepScenario; 6] = [
     StepScenario { step: "create", provider_call: "create_intent", card: TestCard::GOOD, is_done: |_| true },
     StepScenario {
@@ -58,21 +60,21 @@ const SCENARIOS: [StepScenario; 6] = [
     },
     StepScenario {
         step: COMPENSATE_STEP,
-        // A full refund first lists the existing refunds.
+        // Before the node refunds the whole payment, it lists the existing refunds.
         provider_call: "list_refunds",
         card: TestCard::INSUFFICIENT_FUNDS,
         is_done: |intent| intent.refunded > 0,
     },
 ];
-/// Name of the step that refunds a payment that was captured manually while the node's cancel call was in
-/// flight.
+/// Name of the step in which the node refunds an unexpected capture. The test causes it by capturing the
+/// payment while the node's cancel call is in flight.
 const COMPENSATE_STEP: &str = "compensate";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum LeaderFault {
     Killed,
-    /// Paused until another leader has finished. It then resumes as a stale leader and reads the responses to
-    /// its own calls.
+    /// The leader is paused until another leader has finished the payment. It then resumes as a stale leader
+    /// and reads the responses to its own calls.
     Paused,
 }
 
@@ -111,8 +113,8 @@ async fn run_all_scenarios(fault: LeaderFault) {
     assert_eq!(actual, expected, "each step must take effect once: {ledger:#?}");
 }
 
-/// Returns a fault script that delays the response to each scenario's step. It also drops all webhooks, which
-/// would otherwise reveal the result.
+/// Returns a script for the provider simulator that delays the response to each scenario's step. The script
+/// also drops all webhooks, which would otherwise tell the cluster the step's result.
 fn fault_script() -> String {
     let delayed_responses = (1..).zip(&SCENARIOS).map(|(order, StepScenario { step, .. })| {
         let ms = RESPONSE_DELAY.as_millis();

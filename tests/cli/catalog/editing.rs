@@ -1,4 +1,4 @@
-//! `product put`, `update`, `adjust`, `pause`, `resume` and `schedule`.
+//! Tests the `flashsale product` subcommands `put`, `update`, `adjust`, `pause`, `resume` and `schedule`.
 
 use std::time::Duration;
 

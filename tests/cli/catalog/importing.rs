@@ -1,4 +1,4 @@
-//! `product import`. The `catalog` crate's own tests cover formats and planning.
+//! Tests `flashsale product import`. The `catalog` crate's own tests cover file formats and import planning.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -52,8 +52,9 @@ async fn an_import_validates_first_and_can_be_repeated() {
     fixture.run_expecting(&format!("product import {longest}"), 0, "1 updated");
 }
 
-/// Starts a proxy for node 1. `fault` receives a write's path and how many times it has been sent, and may
-/// return a status that replaces the response. A write that gets 504 is still forwarded.
+/// Starts a proxy for node 1 and returns the proxy's URL. For each write request, `fault` receives the path
+/// and the number of times that the request has been sent. If `fault` returns a status, the proxy responds
+/// with it and does not forward the request. With 504, it still forwards, to imitate a lost response.
 async fn start_faulty_proxy(fixture: &CliFixture, fault: fn(&str, u32) -> Option<StatusCode>) -> String {
     let node = fixture.cluster.nodes[0].http;
     let client = http_client_builder().build().expect("a client");

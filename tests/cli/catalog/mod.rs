@@ -1,4 +1,4 @@
-//! Importing, editing and selling a catalog through the CLI, against real nodes.
+//! Tests importing, editing and selling a product catalog through the CLI, against real nodes.
 
 mod editing;
 mod importing;
@@ -10,8 +10,8 @@ use serde_json::Value;
 
 use crate::runner::{CliOutput, run_flashsale};
 
-/// Command line that imports a file with seven valid products and a negative stock in row 10. The path is
-/// relative to the package's directory, where tests run.
+/// Command line that imports a file with seven valid products and one invalid row: row 10 has negative stock.
+/// The path is relative to the package's directory, where tests run.
 const IMPORT_COMMAND: &str = "product import examples/shopify-products.csv --currency EUR";
 
 /// A cluster without a payment provider, and the CLI pointed at it.
@@ -31,7 +31,7 @@ impl CliFixture {
         CliFixture { cluster, urls }
     }
 
-    /// Runs a command line. Single quotes group words.
+    /// Runs `flashsale` with the arguments in `line`. Text in single quotes is one argument.
     pub(crate) fn run(&self, line: &str) -> CliOutput {
         let parts = line.split('\'').enumerate();
         let args: Vec<_> = parts

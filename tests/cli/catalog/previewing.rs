@@ -1,4 +1,5 @@
-//! `POST /v1/product-imports/preview` plans what `product import` would do, within lower limits.
+//! Tests `POST /v1/product-imports/preview`. The route reports what `flashsale product import` would do, but
+//! has lower size limits than the command.
 
 use cluster::{ADMIN_TOKEN, http_client_builder};
 use serde_json::{Value, json};
@@ -62,7 +63,7 @@ async fn preview_matches_the_import_command_and_enforces_limits() {
             "20000 rows, 1000000 filled cells); split it, or use",
         ),
         ("", format!("[{}{{}}]", "{},".repeat(300_000)), "exceeds a limit"),
-        // Each variant inherits the 1 MiB description, which exceeds the limit on the expanded size.
+        // Each variant inherits the 1 MiB description. Together, the copies exceed the 32 MiB limit.
         (
             "",
             format!("name,description,optionValues,sku\nShoe,{},40,1\n{variants}", "x".repeat(1 << 20)),

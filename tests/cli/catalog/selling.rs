@@ -1,4 +1,4 @@
-//! A whole sale, from importing a Shopify product export to exporting the orders.
+//! Tests a whole sale, from importing a Shopify product export to exporting the orders.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::catalog::{CliFixture, IMPORT_COMMAND};
 
-/// The size, stock and price of each variant in the file.
+/// The shoe size, stock and price of each `trail-runner` variant in the imported Shopify file.
 const VARIANTS: [(u32, usize, u64); 3] = [(41, 10, 12_900), (42, 20, 12_900), (43, 10, 13_450)];
 
 #[tokio::test]

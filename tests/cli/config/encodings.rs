@@ -1,4 +1,4 @@
-//! Tests files saved by Windows tools and values that were pasted.
+//! Tests configuration files saved by Windows tools, and values with stray characters from copy and paste.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -15,7 +15,8 @@ fn all_files_accept_windows_encodings() {
     let file = write_config_file(&config_replacing("\"open\"", auth));
     let jwks = format!(r#"{{"keys": [{{"kty": "oct", "k": "{}"}}]}}"#, "c2VjcmV0".repeat(6));
     std::fs::write(file.path.with_file_name("jwks"), jwks).expect("write file");
-    // A short token, so that a warning shows the length that was read.
+    // A short token causes a warning that states its length, which shows whether the file was decoded
+    // correctly.
     std::fs::write(file.path.with_file_name("token"), "short\n").expect("write file");
     assert_eq!(run_flashsale(&["certs", "--config", path_str(&file.path)], &[]).status, 0);
     let check = || file.run_config_check(&["--node", "1"], &[]);

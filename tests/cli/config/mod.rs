@@ -76,7 +76,8 @@ fn find_setting<'r>(report: &'r Value, key: &str) -> &'r Value {
     rows.iter().find(|row| row["key"] == key).unwrap_or_else(|| panic!("{key} is missing"))
 }
 
-/// Checks that each configuration is rejected with the given fragments, and that no error shows any of `secrets`.
+/// Checks that each configuration is rejected with an error that contains the expected strings and none of
+/// the `secrets`.
 fn assert_rejected(cases: &[(String, &[&str])], secrets: &[&str]) {
     for (content, expected) in cases {
         let run = run_config_check(content, &[]);

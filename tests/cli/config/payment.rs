@@ -1,9 +1,9 @@
-//! Tests the payment settings that depend on whether an API key is a test or a live key, and the payment
-//! timing settings.
+//! Tests the payment configuration: the handling of Stripe's test and live API keys, and the bounds on
+//! durations.
 
 use super::*;
 
-/// Returns the settings of an account whose keys have the prefixes `secret` and `publishable`.
+/// Returns the TOML settings of a Stripe account whose API keys have the prefixes `secret` and `publishable`.
 fn account_settings(name: &str, secret: &str, publishable: &str) -> String {
     format!(
         "name = \"{name}\"\nsecret_key = \"{secret}_{name}\"\npublishable_key = \"{publishable}_{name}\"\n\

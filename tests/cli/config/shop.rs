@@ -1,4 +1,4 @@
-//! Tests the sale page's settings. `tests/cli/up.rs` checks the values that the page gets.
+//! Tests the validation of the `[shop]` configuration section, which sets up the sale page for buyers.
 
 use super::*;
 

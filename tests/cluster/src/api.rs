@@ -10,8 +10,7 @@ use crate::product::{PRICE, Product};
 use crate::settings::PROVIDER_ACCOUNT_COUNT;
 use crate::wait::wait_until;
 
-/// Time allowed for a definite response (any status except 503 and 504). Covers several elections on a loaded
-/// machine.
+/// How long a request is retried. Covers several elections on a loaded machine.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay between polls of the metrics, which are expensive to render.
 const SCRAPE_INTERVAL: Duration = Duration::from_millis(40);
@@ -94,12 +93,12 @@ pub fn return_units_request(order: &str, key: &str, quantity: u64) -> ApiRequest
     request.with_admin_token().idempotency_key(key).body(json!({ "quantity": quantity }))
 }
 
-/// Builds an anonymous request that edits a reservation.
+/// Builds a request that edits a reservation. The request has no buyer id and no token.
 pub fn edit_reservation_request(reservation: &str, body: Value) -> ApiRequest {
     ApiRequest::new(Method::PATCH, format!("/v1/reservations/{reservation}")).body(body)
 }
 
-/// Builds a request that abandons a payment that waits for 3-D Secure.
+/// Builds a request that abandons a payment while it is waiting for 3-D Secure.
 pub fn abandon_payment_request(reservation: &str, buyer: &str) -> ApiRequest {
     ApiRequest::new(Method::DELETE, format!("/v1/reservations/{reservation}/payment")).buyer(buyer)
 }
@@ -120,7 +119,7 @@ impl Api {
         assert!(response.is_success(), "cannot create product {}: {response:?}", product.id);
     }
 
-    /// Creates a product with further `fields`, which also override those of `product`.
+    /// Creates a product with extra JSON `fields`. They override any fields of `product` with the same name.
     pub async fn put_product_with_fields(&self, product: &Product, fields: Value) -> ApiResponse {
         let mut body = product.to_json();
         for (name, value) in fields.as_object().expect("fields are a JSON object") {
@@ -130,12 +129,12 @@ impl Api {
         self.call(1, &ApiRequest::new(Method::PUT, path).with_admin_token().body(body)).await
     }
 
-    /// Retries a request across the nodes until the response is definite or time runs out.
+    /// Retries a request across the nodes until the status is neither 503 nor 504, or time runs out.
     pub async fn send_with_retry(&self, first_node: u64, request: &ApiRequest) -> RetryResult {
         self.client.send_with_retry(first_node, request, RETRY_TIMEOUT).await
     }
 
-    /// Like [`Api::send_with_retry`], but returns the definite response and panics if there is none.
+    /// Like [`Api::send_with_retry`], but returns only the final response. Panics if time runs out.
     pub async fn call(&self, first_node: u64, request: &ApiRequest) -> ApiResponse {
         let RetryResult { response, failures, .. } = self.send_with_retry(first_node, request).await;
         response.unwrap_or_else(|| panic!("no definite response to {request:?}: {failures:?}"))
@@ -172,7 +171,7 @@ impl Api {
         Some(values.sum())
     }
 
-    /// Returns the total number of payment tasks on `nodes`.
+    /// Returns the total number of payment tasks (pending payment provider operations) on `nodes`.
     pub async fn payment_task_count(&self, nodes: &[u64]) -> Option<u64> {
         let mut tasks = 0;
         for &node in nodes {
@@ -193,8 +192,8 @@ impl Api {
         .await;
     }
 
-    /// Waits until node 1, the preferred leader of shard 0, has listed the provider events of every account.
-    /// Unless that leader changes, the next poll is then a whole interval away.
+    /// Waits until node 1 leads shard 0 and has polled the payment provider's events for every account. Shard
+    /// 0's leader does this polling, so the next poll is a whole interval away unless that leader changes.
     pub async fn wait_for_first_event_poll(&self) {
         wait_until("node 1 has polled the provider's events", RETRY_TIMEOUT, || async {
             let polls = self.metric_sum(1, "flashsale_payment_event_polls_total", "completed").await;
@@ -214,7 +213,7 @@ impl Api {
         self.shards(node).await?.into_iter().nth(usize::from(shard))
     }
 
-    /// Returns the leader of each shard according to `node`, or nothing if it does not respond.
+    /// Returns the leader of each shard according to `node`. The list is empty if `node` does not respond.
     pub async fn leaders(&self, node: u64) -> Vec<Option<u64>> {
         self.shards(node).await.unwrap_or_default().iter().map(|shard| shard.leader).collect()
     }

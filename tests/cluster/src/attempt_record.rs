@@ -1,4 +1,5 @@
-//! Client-side history: each buyer's reservation request, its outcome, and what happened to the hold.
+//! Records what test clients observed: each buyer's reservation request, its outcome, and what happened to
+//! the resulting hold (the unpaid reservation).
 
 use std::time::Instant;
 
@@ -11,11 +12,12 @@ pub struct AttemptRecord {
     pub product: String,
     pub buyer: String,
     pub key: String,
-    /// Start of the first request. `finished_at` is when the definite response arrived or retrying stopped.
+    /// When the request was first sent.
     pub started_at: Instant,
+    /// When retrying stopped, because a final response (any status but 503 or 504) arrived or time ran out.
     pub finished_at: Instant,
     pub send_count: u32,
-    /// Whether any send had an unknown outcome.
+    /// Whether any send ended without showing if the server had executed it.
     pub is_ambiguous: bool,
     pub outcome: AttemptOutcome,
     pub hold_state: HoldState,
@@ -28,9 +30,9 @@ pub struct AttemptRecord {
 pub enum AttemptOutcome {
     /// Units were reserved.
     Granted { reservation: String },
-    /// A definite refusal, with its error code.
+    /// The server refused the request. The value is the error code.
     Refused(String),
-    /// No definite response arrived before the deadline.
+    /// No final response arrived before the deadline.
     Unknown,
 }
 
@@ -42,15 +44,15 @@ pub enum HoldState {
     Paid {
         order: String,
     },
-    /// Paid, but the units were restocked after a failed capture or a refund.
+    /// The hold was paid, but the units went back on sale after a failed capture or a refund.
     Reversed {
         order: String,
     },
-    /// The buyer abandoned a payment in progress.
+    /// The buyer started a payment and left before it finished.
     Paying,
     /// Expired before it was paid.
     Expired,
-    /// A cancellation or payment was requested, with no definite result.
+    /// A cancellation or payment was requested, but the client never learned the result.
     Unknown,
 }
 
@@ -99,7 +101,8 @@ impl AttemptRecord {
         }
     }
 
-    /// Returns the status that the reservation must have while its hold lasts, if known.
+    /// Returns the status that the server must report for the reservation, or `None` if that is unknown. The
+    /// result assumes that the hold has not run out since `hold_state` was recorded.
     pub fn expected_status(&self) -> Option<&'static str> {
         match self.hold_state {
             HoldState::Held => Some("held"),
@@ -121,7 +124,7 @@ pub fn count_ambiguous(records: &[AttemptRecord]) -> usize {
     records.iter().filter(|record| record.is_ambiguous).count()
 }
 
-/// Builds a record for unit tests of the invariants.
+/// Builds a record for the unit tests of this crate's invariant checks.
 #[cfg(test)]
 pub(crate) fn test_record(buyer: &str, outcome: AttemptOutcome, hold_state: HoldState) -> AttemptRecord {
     let now = Instant::now();
@@ -139,7 +142,6 @@ pub(crate) fn test_record(buyer: &str, outcome: AttemptOutcome, hold_state: Hold
     }
 }
 
-/// Builds a granted outcome for unit tests of the invariants.
 #[cfg(test)]
 pub(crate) fn granted_outcome(reservation: &str) -> AttemptOutcome {
     AttemptOutcome::Granted { reservation: reservation.to_owned() }

@@ -1,4 +1,4 @@
-//! A randomness beacon for the draws (lotteries) of a test cluster.
+//! A local randomness beacon, which supplies the random values for the lottery draws of a test cluster.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -8,7 +8,8 @@ use tempfile::TempDir;
 
 use crate::environment;
 
-/// A beacon with a round every second, and its relay on loopback. The relay stops when the last clone is dropped.
+/// A beacon that signs a new round every second. Its relay, an HTTP server on loopback, serves the signatures
+/// until the last clone is dropped.
 #[derive(Clone, Debug)]
 pub struct TestBeacon {
     beacon: LocalBeacon,
@@ -30,7 +31,7 @@ impl TestBeacon {
         self.beacon.chain()
     }
 
-    /// Returns the file for `flashsale draw verify --chain`.
+    /// Returns the path of the file that describes this beacon, for `flashsale draw verify --chain`.
     pub fn chain_file(&self) -> PathBuf {
         self.directory.path().join("beacon.json")
     }

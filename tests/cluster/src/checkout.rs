@@ -27,15 +27,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Return URL for 3-D Secure redirects. It is never requested.
 const RETURN_URL: &str = "http://127.0.0.1:9/back";
 
-/// A test card and its holder's response to a 3-D Secure challenge.
+/// A test card and the cardholder's response to a 3-D Secure challenge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TestCard {
     pub payment_method: &'static str,
     /// Challenge outcome to submit, or `None` to abandon the payment.
     pub challenge_outcome: Option<&'static str>,
-    /// Whether the holder responds only after the hold's expiry time.
+    /// Whether the cardholder responds only after the reservation's expiry time.
     pub responds_late: bool,
-    /// Whether the holder cancels the payment through the API instead of responding.
+    /// Whether the cardholder cancels the payment through the API instead of responding.
     pub cancels_challenge: bool,
 }
 
@@ -50,21 +50,21 @@ impl TestCard {
     pub const DECLINED_AFTER_AUTH: TestCard =
         TestCard::new("pm_card_threeDSecureRequiredChargeDeclined", Some("succeed"));
 
-    /// Succeeds. Its refunds report success and fail five seconds later.
+    /// The payment succeeds. Its refunds report success and fail five seconds later.
     pub const REFUND_FAILS: TestCard = TestCard::new("pm_card_refundFail", None);
-    /// Succeeds. Its refunds stay pending for five seconds.
+    /// The payment succeeds. Its refunds stay pending for five seconds.
     pub const REFUND_PENDS: TestCard = TestCard::new("pm_card_pendingRefund", None);
 
     const fn new(payment_method: &'static str, challenge_outcome: Option<&'static str>) -> TestCard {
         TestCard { payment_method, challenge_outcome, responds_late: false, cancels_challenge: false }
     }
 
-    /// Makes the holder pass a challenge, even if the card does not normally require one.
+    /// Makes the cardholder pass a challenge, even if the card does not normally require one.
     pub const fn passing_auth(self) -> TestCard {
         TestCard { challenge_outcome: Some("succeed"), ..self }
     }
 
-    /// Makes the holder respond to the challenge only after the hold's expiry time.
+    /// Makes the cardholder respond to the challenge only after the reservation's expiry time.
     pub const fn responding_late(self) -> TestCard {
         TestCard { responds_late: true, ..self }
     }
@@ -172,7 +172,7 @@ impl CheckoutClient {
         futures_util::stream::iter(runs).buffer_unordered(concurrency).collect().await
     }
 
-    /// Runs one customer. `number` selects the customer's random stream.
+    /// Reserves and pays as `customer`. `number` and the test's seed determine which nodes get the requests.
     pub async fn run(&self, customer: &Customer, number: u64) -> AttemptRecord {
         let mut rng = TestRng::new(self.seed, number);
         let result = self
@@ -244,7 +244,8 @@ impl CheckoutClient {
                 ("expired", _) => return PaymentResult::Expired,
                 ("paying", Some(_)) if card.responds_late && !is_past_expiry(&response.body) => {}
                 ("paying", Some(_)) if card.cancels_challenge => {
-                    // If this fails, the next poll still shows the challenge.
+                    // The result is ignored. If the request fails, the next poll still shows the challenge
+                    // and this branch runs again.
                     let request = abandon_payment_request(reservation, &customer.buyer);
                     self.api.send_with_retry(response.node, &request).await;
                 }
@@ -278,10 +279,11 @@ fn is_past_expiry(reservation: &Value) -> bool {
     timestamp_field(reservation, "expires_at").is_some_and(|expires_at| SystemTime::now() > expires_at)
 }
 
-/// The product of every [`CardPaymentFixture`].
+/// The id of the product that every [`CardPaymentFixture`] sells.
 pub const PRODUCT: &str = "shoe";
 
-/// A cluster with one product on sale, its provider simulator, a checkout client and a stock sampler.
+/// A cluster with one product on sale, a simulated payment provider, a checkout client, and a background task
+/// that samples the stock on every node.
 pub struct CardPaymentFixture {
     pub cluster: Cluster,
     pub provider: ProviderSimulator,
@@ -290,7 +292,7 @@ pub struct CardPaymentFixture {
 }
 
 impl CardPaymentFixture {
-    /// Starts a sale of `stock` units, with a fault script for the provider simulator.
+    /// Starts a sale of `stock` units. `fault_script` lists the faults that the provider simulator injects.
     pub async fn start(stock: u64, fault_script: &str) -> CardPaymentFixture {
         CardPaymentFixture::start_with(ClusterSettings::with_provider(), stock, |_| fault_script.to_owned())
             .await

@@ -1,4 +1,4 @@
-//! Running `flashsale` commands and checking their output.
+//! Runs `flashsale` commands and checks their output.
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
@@ -31,7 +31,6 @@ impl From<Output> for CliOutput {
 }
 
 impl CliOutput {
-    /// Parses stdout.
     #[track_caller]
     pub fn json(&self) -> Value {
         serde_json::from_str(&self.stdout).unwrap_or_else(|_| panic!("invalid JSON: {self:?}"))

@@ -1,5 +1,5 @@
-//! HTTP client that sends a request to one node, or retries it across nodes until the response is definite
-//! (any status except 503 and 504).
+//! HTTP client for a test cluster. It sends a request to one node, or retries the request across nodes until
+//! a response has a status other than 503 or 504.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::settings::{ADMIN_TOKEN, SERVICE_TOKEN};
 
-/// Default request timeout. A node waits at most five seconds for a shard.
+/// Default request timeout. It exceeds the five seconds after which a node stops waiting for a shard.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
 /// Delay before retrying on the next node.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
@@ -49,10 +49,10 @@ pub struct RequestFailure {
     pub reason: String,
 }
 
-/// Result of retrying a request until a definite response or the deadline.
+/// Result of retrying a request until its status is neither 503 nor 504, or until the deadline.
 #[derive(Clone, Debug)]
 pub struct RetryResult {
-    /// The definite response, or `None` if the deadline passed.
+    /// The final response, or `None` if the deadline passed.
     pub response: Option<ApiResponse>,
     /// Whether any send had an unknown outcome.
     pub is_ambiguous: bool,
@@ -67,7 +67,7 @@ pub struct RetryResult {
 #[derive(Clone, Debug)]
 pub struct ClusterClient {
     nodes: Vec<(u64, SocketAddr)>,
-    /// Ids of the current members, shared between clones.
+    /// Ids of the nodes that are currently cluster members. Clones of the client share this list.
     members: Arc<Mutex<Vec<u64>>>,
     http: reqwest::Client,
 }
@@ -92,7 +92,7 @@ impl ApiRequest {
         self.bearer_token(ADMIN_TOKEN)
     }
 
-    /// Authenticates as the shop's backend.
+    /// Authenticates as the backend server of the shop that uses flashsale.
     pub fn with_service_token(self) -> ApiRequest {
         self.bearer_token(SERVICE_TOKEN)
     }
@@ -131,8 +131,8 @@ impl ApiResponse {
         (200..300).contains(&self.status)
     }
 
-    /// Returns whether the response is final. A 503 means that nothing happened, and a 504 that the outcome
-    /// is unknown.
+    /// Returns whether the status is neither 503 (nothing happened) nor 504 (the outcome is unknown). Those
+    /// two statuses call for a retry.
     pub fn is_definite(&self) -> bool {
         !matches!(self.status, 503 | 504)
     }
@@ -181,8 +181,8 @@ impl ClusterClient {
         if response.status().is_success() { response.text().await.ok() } else { None }
     }
 
-    /// Sends a request to each node in turn, starting at `first_node`, until the response is definite or
-    /// `timeout` has passed.
+    /// Sends a request to each node in turn, starting at `first_node`, until a status is neither 503 nor 504,
+    /// or until `timeout` has passed.
     pub async fn send_with_retry(
         &self,
         first_node: u64,

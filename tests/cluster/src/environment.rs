@@ -1,7 +1,7 @@
-//! Reads paths, the seed and the size of test runs from the environment.
+//! Reads the cluster tests' paths, random seed and run length from the environment.
 //!
-//! Cargo does not pass paths to a library crate, so they are derived from the running test binary, which is
-//! in `target/<profile>/deps`.
+//! Cargo tells only test targets, not this library crate, where the `flashsale` binary and the scratch
+//! directory are. Both paths are therefore derived from the test binary, which is in `target/<profile>/deps`.
 
 use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;

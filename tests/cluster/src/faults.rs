@@ -1,4 +1,4 @@
-//! Process, network and clock fault injection, and leader lookup.
+//! Injects process, network and clock faults into a test cluster, and finds the leaders of its shards.
 
 use std::path::PathBuf;
 use std::process::ExitStatus;
@@ -16,8 +16,8 @@ use crate::wait::wait_until_some;
 /// Time allowed for an election on a loaded machine.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Handle to a node's wall clock offset. All nodes share the machine's clock, so each reads its own offset from
-/// a file.
+/// The path of the file that holds a node's wall clock offset. All nodes share the machine's clock, so each
+/// node adds its own offset to simulate clock skew.
 #[derive(Clone, Debug)]
 pub struct NodeClock(PathBuf);
 
@@ -59,7 +59,7 @@ impl Cluster {
         }
     }
 
-    /// Gives every link between a node of `one` and a node of `other` a fixed round-trip time, as between regions.
+    /// Sets a fixed round-trip time between two sets of nodes, as if the sets were in different regions.
     pub fn set_delay(&self, one: &[u64], other: &[u64], round_trip: Duration) {
         for &node in one {
             other
@@ -68,7 +68,8 @@ impl Cluster {
         }
     }
 
-    /// Returns how many chunks simulated loss has delayed, and how many connections were reset.
+    /// Returns the number of TCP data chunks delayed by simulated packet loss, and the number of connection
+    /// resets.
     pub fn link_fault_counts(&self) -> (u64, u64) {
         self.network.as_ref().expect("cluster was started with proxies").fault_counts()
     }
@@ -112,7 +113,8 @@ impl Cluster {
         NODES.into_iter().for_each(|node| self.install_clock(node).set_offset_ms(0));
     }
 
-    /// Gives a node an adjustable clock from its next start. The caller must set the offset first.
+    /// Gives a node an adjustable clock from its next start. The caller must set the offset before that
+    /// start.
     pub fn install_clock(&mut self, node: u64) -> NodeClock {
         let clock = self.clock(node);
         self.node(node).set_env("FLASHSALE_WALL_CLOCK_OFFSET", clock.0.display());
@@ -134,8 +136,8 @@ impl Cluster {
         self.leader_among(self.shard_of(product), &self.running_nodes()).await
     }
 
-    /// Waits until one of `nodes` leads `shard`, and returns it. Only `nodes` are queried, and the highest
-    /// term wins.
+    /// Waits until one of `nodes` leads `shard`, and returns that node. Only `nodes` are queried. If they
+    /// disagree, the answer with the highest Raft term is used.
     pub async fn leader_among(&self, shard: u16, nodes: &[u64]) -> u64 {
         wait_until_some("the shard has a running leader", ELECTION_TIMEOUT, || async move {
             let mut views: Vec<ShardState> = Vec::new();

@@ -1,10 +1,10 @@
-//! Payment intents from the provider's ledger, reduced to the fields that the invariants need.
+//! The payment intents that the Stripe simulator recorded, reduced to the fields that tests check.
 
 use std::time::{Duration, SystemTime};
 
 use simulator::{Account, AccountAudit, AuditedDispute, AuditedIntent, IntentStatus, RefundStatus};
 
-/// A payment intent in the provider's ledger. Amounts are in minor units.
+/// A payment intent in the simulator's ledger (its record of all payments). Amounts are in minor units.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LedgerIntent {
     pub account: String,
@@ -15,7 +15,7 @@ pub struct LedgerIntent {
     pub reservation: String,
     pub status: IntentStatus,
     pub created_at: SystemTime,
-    /// Number of charges, including failed ones. `refunds` also includes failures.
+    /// Number of charges, including failed ones. `refund_count` also includes failed refunds.
     pub charge_count: usize,
     pub refund_count: usize,
     /// The amount that was requested.
@@ -25,7 +25,7 @@ pub struct LedgerIntent {
     pub refunded: i64,
     /// Total of the pending refunds.
     pub pending_refund_amount: i64,
-    /// Times at which pending or succeeded refunds are scheduled to change status.
+    /// Times at which the simulator will change the status of a pending or succeeded refund.
     pub refund_transition_times: Vec<SystemTime>,
     /// Id and status of each dispute.
     pub disputes: Vec<(String, String)>,
@@ -91,7 +91,7 @@ fn from_unix_ms(ms: i64) -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_millis(ms.unsigned_abs())
 }
 
-/// Builds an intent for unit tests of the invariants.
+/// Builds an intent for unit tests of the payment checks.
 #[cfg(test)]
 pub(crate) fn test_intent(
     reservation: &str,

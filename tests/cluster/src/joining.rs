@@ -1,4 +1,4 @@
-//! Empty nodes that wait to be added to a running cluster.
+//! Starts nodes that have no data and wait to be added to a running cluster.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +8,12 @@ use crate::settings::NodeRole;
 use crate::wait::wait_until;
 
 impl Cluster {
-    /// Starts `nodes`, which must be spare nodes, and waits until they respond.
+    /// Starts `nodes` and waits until they respond. They must be among the `spare_nodes` of the cluster's
+    /// settings.
     ///
-    /// Their configuration file lists both `nodes` and the test client's current members.
-    /// [`Cluster::start_node`] reuses that file for restarts. Their connections do not pass through proxies.
+    /// Each gets a configuration file that lists `nodes` and the members that the test client currently
+    /// knows. [`Cluster::start_node`] reuses that file for restarts. The new nodes connect to their peers
+    /// directly, not through the test's fault-injecting proxies.
     pub async fn start_joining(&mut self, nodes: &[u64], role: NodeRole) {
         let role_of = |node| self.joined_nodes.get(&node).map_or(self.settings.role(node), |(role, _)| *role);
         let mut roles: BTreeMap<u64, NodeRole> =

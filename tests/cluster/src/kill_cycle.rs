@@ -24,7 +24,7 @@ pub enum KillTarget {
 #[derive(Clone, Debug)]
 pub struct KillCycle {
     pub victims: Vec<u64>,
-    /// Whether a victim led the targeted shard.
+    /// Whether one of the killed nodes was the leader of the product's shard.
     pub killed_leader: bool,
     /// Time to recover, measured from when a quorum of nodes was running.
     pub outage: Duration,

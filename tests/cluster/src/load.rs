@@ -46,10 +46,11 @@ impl Default for LoadProfile {
     }
 }
 
-/// Time allowed to reach a grant count, even while the machine is running a build.
+/// Timeout for waiting until enough units are reserved. It is long because a build may be slowing the
+/// machine.
 const GRANT_TIMEOUT: Duration = Duration::from_secs(60);
-/// Number of `sold_out` refusals before the next product is created, so that refusals are also tested under
-/// load.
+/// Number of `sold_out` refusals to wait for before a sold-out product is replaced, so that refusals are also
+/// tested under load.
 const REFUSALS_PER_PRODUCT: u64 = 40;
 
 /// A running load generator.
@@ -70,7 +71,7 @@ struct LoadState {
     /// The first product, and the template for those that replace it.
     first_product: Product,
     current_product: Mutex<String>,
-    /// Number of restocks so far. Locked while the next product is created.
+    /// Number of sold-out products replaced so far. Locked while the next product is created.
     replacement_count: tokio::sync::Mutex<u64>,
     is_stopping: AtomicBool,
     skip_pauses: AtomicBool,
@@ -102,7 +103,8 @@ impl BuyerLoad {
         BuyerLoad { buyers: buyers.collect(), shared, sampler: None }
     }
 
-    /// Like [`BuyerLoad::start`], but also samples the stock. Stopping the load checks the samples.
+    /// Like [`BuyerLoad::start`], but also reads the product's stock counters periodically. Stopping the load
+    /// checks those samples.
     pub async fn start_sampled(cluster: &Cluster, product: Product, profile: LoadProfile) -> BuyerLoad {
         let stock = product.stock;
         let load = BuyerLoad::start(cluster, product, profile).await;
@@ -113,18 +115,18 @@ impl BuyerLoad {
         }
     }
 
-    /// Waits until `units` more have been granted.
+    /// Waits until buyers have reserved `units` more units.
     pub async fn wait_for_grants(&self, units: u64) {
         self.wait_for_total_grants(self.shared.grant_count.load(Relaxed) + units).await;
     }
 
-    /// Waits until `units` have been granted in total.
+    /// Waits until buyers have reserved `units` units in total.
     pub async fn wait_for_total_grants(&self, units: u64) {
         let is_reached = || std::future::ready(self.shared.grant_count.load(Relaxed) >= units);
         wait_until(&format!("{units} units are granted"), GRANT_TIMEOUT, is_reached).await;
     }
 
-    /// Returns whether a fault has left a request with an unknown outcome.
+    /// Returns whether any request has had an unknown outcome, as an injected fault can cause.
     pub fn was_interrupted(&self) -> bool {
         count_ambiguous(&self.shared.records.lock().expect("lock is not poisoned")) > 0
     }
@@ -242,7 +244,8 @@ pub async fn run_attempt(
     record
 }
 
-/// Sends a request that must give a hold the final `status`. Returns `None` if there is no definite response.
+/// Sends a request that ends a hold, and asserts that the reservation then has `status`. Returns `None` if
+/// the retries time out with the outcome still unknown.
 async fn end_hold(api: &Api, request: &ApiRequest, status: &str, rng: &mut TestRng) -> Option<ApiResponse> {
     let result = api.send_with_retry(rng.pick(&api.client.members()), request).await;
     let response = result.response.as_ref()?;

@@ -23,17 +23,18 @@ use crate::wait::wait_until;
 
 /// Time allowed for a cluster or node to become ready, even while the machine is running a build.
 pub(crate) const READY_TIMEOUT: Duration = Duration::from_secs(30);
-/// Time allowed for a certificate reload. A node polls every second and waits for the files to stop changing.
+/// Time allowed for a certificate reload. It is generous because a node checks its certificate files only
+/// once a second, and then waits for them to stop changing.
 const RELOAD_TIMEOUT: Duration = Duration::from_secs(20);
-/// Message that a node logs after a reload.
+/// Message that a node logs after it reloads its certificates.
 const RELOADED_MESSAGE: &str = "reloaded the peer certificates";
 /// Number of log lines printed per node on failure.
 const LOG_TAIL_LINES: usize = 40;
 
 /// A cluster of real processes, killed on drop.
 ///
-/// If dropped during a panic, it prints the seed, the timeline, the tail of each node's log and finally the
-/// panic message.
+/// If dropped during a panic, it prints the test's random seed, the timeline of the test's actions, the tail
+/// of each node's log and finally the panic message.
 #[derive(Debug)]
 pub struct Cluster {
     pub seed: u64,
@@ -48,7 +49,8 @@ pub struct Cluster {
     pub(super) settings: ClusterSettings,
     /// Role and configuration file of each node that [`Cluster::start_joining`] started.
     pub(super) joined_nodes: BTreeMap<u64, (NodeRole, PathBuf)>,
-    // Dropped last, so that the next test starts only after this cluster is gone.
+    // This cluster's reserved share of the machine. It is dropped last, so that a waiting test starts only
+    // after this cluster is gone.
     slot: ClusterSlot,
 }
 
@@ -60,7 +62,7 @@ impl Cluster {
         cluster
     }
 
-    /// Starts a cluster whose peer connections go through proxies, for [`Cluster::set_link`].
+    /// Starts a cluster with proxied peer connections, so that [`Cluster::set_link`] can disrupt them.
     pub async fn start_with_proxies(settings: ClusterSettings) -> Cluster {
         let mut cluster = Cluster::prepare(settings);
         cluster.install_proxies().await;
@@ -166,7 +168,7 @@ impl Cluster {
         std::fs::write(self.config_path(), settings.to_toml(self.ports)).expect("file is written");
     }
 
-    /// Writes a separate configuration in which `new` replaces `old`, and returns its path.
+    /// Writes a separate configuration file in which node `new` replaces node `old`, and returns its path.
     pub fn write_replacement_config(&self, old: u64, new: u64) -> PathBuf {
         let members = self.api.client.members().into_iter();
         let nodes: Vec<u64> = members.map(|node| if node == old { new } else { node }).collect();
@@ -226,8 +228,8 @@ impl Cluster {
         self.timeline.record(format!("certificates: {args:?}"));
     }
 
-    /// Returns a command that runs in the cluster's directory, with only the variables that point the CLI at
-    /// `nodes`.
+    /// Returns a command that runs `program` in the cluster's directory. Its environment has only the
+    /// variables that point the flashsale CLI at `nodes`.
     pub fn command(&self, program: impl AsRef<Path>, nodes: &[u64]) -> Command {
         let scheme = if self.settings.has_tls { "https" } else { "http" };
         let urls: Vec<_> =
@@ -239,7 +241,7 @@ impl Cluster {
         command
     }
 
-    /// Starts `flashsale` as a [`Cluster::command`]. `args` is split at spaces.
+    /// Starts the `flashsale` CLI, pointed at `nodes`. `args` is split at spaces.
     pub fn spawn_cli(&self, nodes: &[u64], args: &str) -> RunningCommand {
         self.timeline.record(format!("flashsale {args} at {nodes:?}"));
         RunningCommand::spawn(self.command(flashsale_binary(), nodes).args(args.split_whitespace()))

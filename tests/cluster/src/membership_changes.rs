@@ -1,4 +1,4 @@
-//! Adds and removes nodes as an operator would, and reads which nodes then have each shard's replicas.
+//! Test helpers that add and remove nodes as an operator would, and read where each shard's replicas are.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::client::ApiRequest;
 use crate::local_cluster::Cluster;
 use crate::wait::{wait_until_empty, wait_until_some};
 
-/// Time allowed for a change, including elections, on a loaded machine.
+/// Time allowed for a membership change, including elections, on a loaded machine.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(90);
 
 impl Cluster {
@@ -40,14 +40,14 @@ impl Cluster {
         self.wait_for_cluster_change().await;
     }
 
-    /// Starts adding `nodes`, and returns the progress without waiting.
+    /// Starts adding `nodes`, and returns the API's progress report without waiting.
     pub async fn start_adding_nodes(&self, nodes: &[u64]) -> Value {
         let nodes: Vec<Value> =
             nodes.iter().map(|&id| json!({ "id": id, "peer": self.ports.peer(id).to_string() })).collect();
         self.start_cluster_change(json!({ "type": "add_nodes", "nodes": nodes })).await
     }
 
-    /// Starts the change that `body` describes, and returns the progress without waiting.
+    /// Starts the change that `body` describes, and returns the API's progress report without waiting.
     pub async fn start_cluster_change(&self, body: Value) -> Value {
         self.timeline.record(format!("start change {body}"));
         let request = ApiRequest::new(Method::PUT, "/v1/cluster/change").with_admin_token().body(body);
@@ -56,8 +56,8 @@ impl Cluster {
         response.body
     }
 
-    /// Waits until every node in the test client's list of members is ready, and reports that no change is in
-    /// progress, that the cluster consists of exactly those members, and that all of them are reachable.
+    /// Waits until every member that the test client knows is ready. Each must also report that no change is
+    /// in progress, and that the cluster consists of exactly those members, all reachable.
     pub async fn wait_for_cluster_change(&self) {
         let members = self.api.client.members();
         wait_until_empty("every node has seen the end of the change", CHANGE_TIMEOUT, || async {

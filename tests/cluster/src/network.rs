@@ -21,8 +21,8 @@ use crate::settings::Ports;
 const CHUNK_BYTES: usize = 16 << 10;
 /// Chunks buffered per connection and direction. A full buffer applies backpressure to the sender.
 const BUFFERED_CHUNKS: usize = 256;
-/// Minimum extra delay of a lost chunk, to which jitter is added. This models TCP retransmission, so later
-/// chunks wait too.
+/// Minimum extra delay of a chunk that counts as lost. Random jitter is added to it. The delay models TCP
+/// retransmission, so later chunks wait too.
 const RETRANSMIT_MS_MIN: u64 = 40;
 const RETRANSMIT_JITTER_MS: u64 = 160;
 
@@ -148,8 +148,7 @@ impl TrafficShaper {
     }
 
     async fn wait_until_disconnected(&mut self) {
-        // An error means that the network was dropped at the end of the test, which also counts as
-        // disconnected.
+        // An error means that the test has dropped the `ProxyNetwork`. Treat that as a disconnection too.
         drop(self.state.wait_for(|state| *state == LinkState::Disconnected).await);
     }
 
@@ -180,7 +179,7 @@ impl TrafficShaper {
     }
 }
 
-/// Proxies every accepted connection to `to`. Aborting this task also closes them.
+/// Proxies every accepted connection to the address `to`. Aborting this task also closes the connections.
 async fn accept_connections(listener: TcpListener, to: SocketAddr, mut shaper: TrafficShaper) {
     let mut connections = JoinSet::new();
     loop {

@@ -1,4 +1,4 @@
-//! A node as a child process.
+//! Runs a flashsale node as a child process of a test.
 
 use std::fs::OpenOptions;
 use std::net::SocketAddr;

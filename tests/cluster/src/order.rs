@@ -1,4 +1,4 @@
-//! Orders as returned by the list endpoint.
+//! Fetches and parses orders from `GET /v1/products/{id}/orders`.
 
 use std::time::SystemTime;
 
@@ -20,7 +20,7 @@ pub struct Order {
     pub refunded_amount: i64,
     pub quantity: u64,
     pub returned_quantity: u64,
-    /// Id and status of the dispute.
+    /// The id and status of the payment's dispute (chargeback), if it has one.
     pub dispute: Option<(String, String)>,
     pub status: String,
     pub capture_status: String,

@@ -10,12 +10,12 @@ use crate::product::{DEFAULT_SHARD_COUNT, Product};
 use crate::report::{Timeline, assert_no_violations};
 use crate::stall_detector::StallDetector;
 
-/// Timeout before trying the next node. A paused node never responds.
+/// How long to wait for a node before trying the next one. A suspended node process would never respond.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(1_000);
-/// How long to keep probing, to distinguish slow recovery from none.
+/// How long to keep retrying. It is long enough to tell a slow recovery from a permanent outage.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Availability probe with one product per shard, stocked so that every request is granted.
+/// Checks that every shard accepts reservations. It uses one product per shard, with ample stock.
 #[derive(Debug)]
 pub struct AvailabilityProbe {
     api: Api,
@@ -45,8 +45,8 @@ impl AvailabilityProbe {
         outage
     }
 
-    /// Waits until every shard grants a reservation through any node. Returns the time since `healed_at`,
-    /// excluding stalls of the test machine.
+    /// Waits until every shard accepts a reservation through any node. Returns the time since `healed_at`,
+    /// when the injected fault ended. Periods in which the test machine itself stalled are not counted.
     pub async fn measure_recovery(&mut self, healed_at: Instant) -> Duration {
         self.rounds += 1;
         let probes = self.products.iter().map(|product| probe_shard(&self.api, product, self.rounds));

@@ -1,12 +1,12 @@
-//! Test products.
+//! Products that tests create in a cluster.
 
 use engine::ProductId;
 use serde_json::{Value, json};
 
-/// Number of shards in a test cluster, which is the default.
+/// Number of shards in a test cluster, unless the test chooses another number.
 pub(crate) const DEFAULT_SHARD_COUNT: u16 = 3;
 
-/// Returns the shard of a product.
+/// Returns the shard of a product in a cluster of [`DEFAULT_SHARD_COUNT`] shards.
 pub fn shard_of(product: &str) -> u16 {
     ProductId::new(product).expect("a well-formed id").shard(DEFAULT_SHARD_COUNT).0
 }
@@ -21,7 +21,7 @@ pub struct Product {
 }
 
 impl Product {
-    /// Creates a product whose holds outlast the test.
+    /// Creates a product whose reservations do not expire during the test.
     pub fn new(id: impl Into<String>, stock: u64) -> Product {
         Product { id: id.into(), stock, hold_seconds: 3_600, max_per_buyer: 1, payment_mode: "external" }
     }
@@ -43,7 +43,7 @@ impl Product {
         Product { payment_mode: "provider", ..self }
     }
 
-    /// Returns the body of the `PUT` request.
+    /// Returns the body of the `PUT` request that creates the product.
     pub fn to_json(&self) -> Value {
         json!({
             "name": self.id, "price": {"amount": PRICE, "currency": "usd"}, "stock": self.stock,
@@ -52,5 +52,5 @@ impl Product {
     }
 }
 
-/// Unit price in minor units.
+/// Unit price of every test product, in US cents.
 pub const PRICE: u64 = 1_000;

@@ -1,5 +1,5 @@
-//! The payment provider simulator. It runs in the test process, so it survives node faults and the test can
-//! read its ledger.
+//! Runs the payment provider simulator for cluster tests. The simulator runs in the test process, so it
+//! survives node faults and the test can read its ledger of payment intents.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -16,7 +16,8 @@ use crate::report;
 use crate::settings::{PROVIDER_ACCOUNT_COUNT, PROVIDER_WEBHOOK_PATH, webhook_secret_file};
 use crate::wait::wait_until;
 
-/// Time allowed for authorizations and pending refunds to resolve. Retry backoff doubles up to one minute.
+/// Time allowed for authorizations and pending refunds to resolve. It matches the longest delay between a
+/// node's retries of a provider call.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum number of intents printed on failure.
 const PRINTED_INTENTS_MAX: usize = 12;
@@ -29,7 +30,8 @@ pub struct ProviderSimulator {
 }
 
 impl ProviderSimulator {
-    /// Starts the simulator with a fault script and the cluster's seed. Call this before starting any node.
+    /// Starts the simulator with the fault script `faults` and the cluster's random seed. Call this before
+    /// starting any node.
     pub async fn start(cluster: &Cluster, faults: &str) -> ProviderSimulator {
         let faults =
             FaultScript::parse(&format!("seed = {}\n{faults}", cluster.seed)).expect("valid fault script");
@@ -58,12 +60,11 @@ impl ProviderSimulator {
         ProviderSimulator { simulator, webhook_secrets }
     }
 
-    /// Returns the intents of all accounts.
+    /// Returns the payment intents of all of the simulator's accounts.
     pub fn ledger(&self) -> Vec<LedgerIntent> {
         self.simulator.audit().accounts.iter().flat_map(LedgerIntent::from_account).collect()
     }
 
-    /// Returns the intent with this id.
     pub fn intent(&self, id: &str) -> LedgerIntent {
         self.ledger().into_iter().find(|intent| intent.id == id).expect("the intent is in the ledger")
     }
@@ -72,7 +73,7 @@ impl ProviderSimulator {
         &self.webhook_secrets[account]
     }
 
-    /// Returns the violations found by the simulator's own audit.
+    /// Returns the violations that the simulator finds when it audits its own ledger.
     pub fn violations(&self) -> Vec<String> {
         self.simulator.audit().accounts.into_iter().flat_map(|account| account.totals.violations).collect()
     }
@@ -92,7 +93,8 @@ impl ProviderSimulator {
         .await;
     }
 
-    /// Panics if there are violations, after printing the ledger entries of the reservations that they mention.
+    /// Panics unless `violations` is empty. First prints the ledger entries of the reservations that the
+    /// violations mention.
     #[track_caller]
     pub fn assert_no_violations(&self, violations: &[String]) {
         if !violations.is_empty() {
@@ -137,8 +139,8 @@ impl Drop for ProviderSimulator {
     }
 }
 
-/// Returns whether an intent is still expected to change. Unconfirmed intents are excluded: if the response
-/// to the create call was lost, no node knows their id.
+/// Returns whether an intent is still expected to change. An unconfirmed intent is not, because the response
+/// that carried its id may have been lost, in which case no node can act on it.
 fn is_open(status: IntentStatus) -> bool {
     !matches!(status, IntentStatus::Succeeded | IntentStatus::Canceled | IntentStatus::RequiresConfirmation)
 }

@@ -1,5 +1,5 @@
-//! Direct calls to the provider simulator that bypass the cluster, as made by a buyer's browser or from the
-//! merchant dashboard, and synthetic webhook events.
+//! Calls the payment provider simulator directly, as a buyer's browser or a merchant's dashboard would. Also
+//! builds and signs webhook events.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -13,7 +13,8 @@ use crate::intent::LedgerIntent;
 use crate::local_cluster::Cluster;
 use crate::wait::wait_until_some;
 
-/// Time allowed for a call to pass the account's rate limits, which it shares with the nodes.
+/// How long a rate-limited call is retried. These calls share a provider account's rate limits with the
+/// cluster's nodes.
 const RATE_LIMIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Debug)]
@@ -64,7 +65,7 @@ impl ProviderApi {
         self.send(request.body(form.to_owned())).await
     }
 
-    /// Confirms an intent with another card and captures it, as a merchant could do manually.
+    /// Confirms a payment intent with `card` and captures it, as a merchant could do manually.
     pub async fn confirm_and_capture(&self, intent: &LedgerIntent, card: &str) {
         let key = intent.secret_key();
         let path = |verb: &str| format!("/v1/payment_intents/{}/{verb}", intent.id);
@@ -73,7 +74,7 @@ impl ProviderApi {
         self.post(&key, &path("capture"), "").await.assert_ok();
     }
 
-    /// Refunds `amount`, or all that is left, as the dashboard does.
+    /// Refunds `amount`, or the whole remaining amount if it is `None`, as a merchant's dashboard does.
     pub async fn refund(&self, intent: &LedgerIntent, amount: Option<u64>) -> ProviderApiResponse {
         let amount = amount.map(|amount| format!("&amount={amount}")).unwrap_or_default();
         self.post(&intent.secret_key(), "/v1/refunds", &format!("payment_intent={}{amount}", intent.id)).await
@@ -113,8 +114,7 @@ pub fn provider_event_body(id: &str, kind: &str, object: &Value) -> String {
     json!({ "id": id, "object": "event", "type": kind, "data": { "object": object } }).to_string()
 }
 
-/// Returns the `Stripe-Signature` header for an event signed with `secret`, with a timestamp `age` in the
-/// past.
+/// Returns the `Stripe-Signature` header for `event`, signed with `secret` at the current time minus `age`.
 pub fn stripe_signature(secret: &str, event: &str, age: Duration) -> String {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("clock is after the Unix epoch");
     let seconds = (now - age).as_secs();

@@ -1,4 +1,5 @@
-//! Failure reports: the timeline of a test's actions, invariant violations and the panic message.
+//! Collects what a failed test prints: the timeline of its actions, invariant violations and the panic
+//! message.
 
 use std::cell::RefCell;
 use std::sync::{Arc, Mutex, Once};
@@ -26,7 +27,7 @@ impl Timeline {
         Timeline { started_at: Instant::now(), lines: Arc::default() }
     }
 
-    /// Records an event, and also prints it if `FLASHSALE_STORY` is set.
+    /// Records an event, and also prints it if the environment variable `FLASHSALE_STORY` is set.
     pub fn record(&self, event: impl AsRef<str>) {
         let line = format!("{:8.3} s  {}", self.started_at.elapsed().as_secs_f64(), event.as_ref());
         if std::env::var_os("FLASHSALE_STORY").is_some() {
@@ -46,8 +47,8 @@ pub fn assert_no_violations(violations: &[String]) {
     assert!(printed.is_empty(), "{} violations: {printed:#?}", violations.len());
 }
 
-/// Records panic messages, so that a long failure report can repeat the message at its end. Later calls do
-/// nothing.
+/// Installs a panic hook that records each message, so that a long failure report can repeat the message at
+/// its end. Only the first call installs the hook.
 pub(crate) fn record_panics() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {

@@ -18,7 +18,7 @@ pub struct StockSampler {
 }
 
 impl StockSampler {
-    /// Starts sampling the product whose id `current_product` returns. It must have `stock` units.
+    /// Starts sampling the product whose id `current_product` returns. Its total stock must be `stock` units.
     pub fn start(
         api: &Api,
         stock: u64,
@@ -40,7 +40,7 @@ impl StockSampler {
         StockSampler { stock, task }
     }
 
-    /// Stops sampling and asserts that units were conserved in every sample.
+    /// Stops sampling. Asserts that no sample is oversold, and that each sample's units add up to the total.
     pub async fn stop_and_check(self) {
         let samples = self.task.stop().await;
         assert!(!samples.is_empty(), "no stock samples were taken");

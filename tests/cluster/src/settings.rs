@@ -29,13 +29,13 @@ pub enum NodeRole {
 #[derive(Clone, Debug)]
 pub struct ClusterSettings {
     pub name: &'static str,
-    /// Number of storage nodes, whose ids are 1 to `nodes`. Random kills require three nodes.
+    /// Number of storage nodes, whose ids start at 1. The helper that kills random nodes assumes three.
     pub nodes: u64,
     /// Number of gateway nodes, whose ids follow those of the storage nodes.
     pub gateways: u64,
-    /// `cluster.replicas`, if it is set.
+    /// Number of replicas per shard (`cluster.replicas`), or `None` for the server's default.
     pub replicas: Option<u16>,
-    /// Whether the nodes are in `zone-0`, `zone-1` and `zone-2` in turn.
+    /// Whether the nodes are assigned round-robin to `zone-0`, `zone-1` and `zone-2`.
     pub has_zones: bool,
     /// Number of shards. If it differs from the default, use [`super::Cluster::shard_of`] to find a product's
     /// shard.
@@ -49,24 +49,25 @@ pub struct ClusterSettings {
     pub limits_toml: &'static str,
     /// Whether the nodes are configured to use a [`super::ProviderSimulator`].
     pub has_provider: bool,
-    /// Interval for rechecking succeeded refunds. Defaults to daily.
+    /// Interval for checking that succeeded refunds have not failed since. Defaults to daily.
     pub refund_recheck_interval: Option<&'static str>,
     /// Time allowed for a payment. Defaults to two minutes.
     pub payment_window: Option<&'static str>,
-    /// Interval for listing the provider's events. Defaults to five minutes.
+    /// Interval for polling the payment provider's events. Defaults to five minutes.
     pub event_poll_interval: Option<&'static str>,
     /// URL of a webhook without an event filter.
     pub webhook_url: Option<String>,
     /// URL of a webhook that subscribes only to disputes and returns.
     pub opt_in_webhook_url: Option<String>,
-    /// URL of the outbound proxy. If set, the provider's host is `provider.invalid`, because loopback calls
-    /// bypass the proxy.
+    /// URL of the outbound proxy. If set, the payment provider's host is `provider.invalid`, because calls to
+    /// a loopback address would bypass the proxy.
     pub proxy_url: Option<String>,
-    /// The randomness beacon for draws (lotteries). If `None`, the nodes are configured for drand quicknet
-    /// but have no relays to fetch it from.
+    /// The source of public randomness for lottery draws. If `None`, the nodes are configured for the public
+    /// drand service, but get no URLs to fetch from.
     pub beacon: Option<TestBeacon>,
-    /// Whether the released binary must also accept the configuration. That binary rejects a `[draw]`
-    /// section. Without the section, the nodes use the public relays, so the test must not run a draw.
+    /// Whether the configuration must also work with the released flashsale binary, which rejects a `[draw]`
+    /// section. Without that section, the nodes would contact the public drand servers for a lottery draw, so
+    /// the test must not run one.
     pub supports_released_binary: bool,
     /// Ids of nodes that may join later.
     pub spare_nodes: &'static [u64],
@@ -81,7 +82,7 @@ const PURGE_LOG_FILTER: &str = "openraft::engine::handler::log_handler=info";
 
 impl Default for ClusterSettings {
     fn default() -> ClusterSettings {
-        // Segments are written in full when created, so small ones speed up startup.
+        // A log segment is written in full when it is created, so small segments speed up startup.
         ClusterSettings {
             name: "test",
             nodes: 3,
@@ -131,7 +132,8 @@ impl ClusterSettings {
         ClusterSettings { machine_share: MachineShare::Quarter, ..ClusterSettings::default() }
     }
 
-    /// Returns settings with a payment provider. Its rate limits keep the load light.
+    /// Returns settings with a simulated payment provider. The provider's rate limits keep the load light, so
+    /// the cluster reserves only a quarter of the machine.
     pub fn with_provider() -> ClusterSettings {
         ClusterSettings { has_provider: true, ..ClusterSettings::light_load() }
     }
@@ -199,7 +201,7 @@ pub(crate) const SERVICE_TOKEN: &str = "service-token-of-a-test";
 /// Route that receives the provider's webhook events.
 pub const PROVIDER_WEBHOOK_PATH: &str = "/v1/webhooks/stripe";
 
-/// Returns the `[payment]` configuration section that points the nodes at the simulator.
+/// Returns the `[payment]` configuration section that points the nodes at the payment provider simulator.
 fn payment_section(settings: &ClusterSettings, ports: Ports) -> String {
     let host = if settings.proxy_url.is_some() { "provider.invalid" } else { "127.0.0.1" };
     let mut text = format!("\n[payment]\nbase_url = \"http://{host}:{}\"\n", ports.provider().port());
@@ -250,14 +252,14 @@ fn node_section(settings: &ClusterSettings, ports: Ports, node: u64, role: NodeR
 
 /// Ports per cluster: two for each possible node and one for the payment provider.
 const PORTS_PER_CLUSTER: u64 = 2 * NODES_MAX + 1;
-/// Size of the port range of each slot (a share of the machine that one test cluster locks). The first range
-/// starts at `PORT_MIN`.
+/// Size of the port range of each slot. A slot is a share of the machine that one test cluster locks. The
+/// first range starts at `PORT_MIN`.
 const PORTS_PER_SLOT: u64 = 20_000 / SLOT_COUNT as u64;
 const PORT_MIN: u64 = 10_000;
 /// Highest node id.
 const NODES_MAX: u64 = 12;
 
-/// A cluster's range of ports.
+/// A cluster's range of ports, stored as its first port.
 #[derive(Clone, Copy, Debug)]
 pub struct Ports(u16);
 

@@ -1,7 +1,7 @@
-//! Limits how many clusters run at once, so that CPU contention does not make nodes miss election timeouts.
+//! Limits how many test clusters run at once, so that CPU contention does not cause unwanted Raft elections.
 //!
-//! Two cores have room for two clusters under load, or for four that mostly wait. `.cargo/config.toml` sets the
-//! number of test threads to match.
+//! The limit is sized for a two-core machine, which can run two clusters under load or four mostly idle ones.
+//! `.cargo/config.toml` sets the number of test threads to match.
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::time::Duration;
@@ -29,13 +29,13 @@ pub enum MachineShare {
 /// exits.
 #[derive(Debug)]
 pub(crate) struct ClusterSlot {
-    /// One of the slots held. Each slot has its own port range.
+    /// The index of one of the locked slots. It selects the cluster's port range.
     pub(crate) index: u16,
     _locks: Vec<File>,
 }
 
 impl ClusterSlot {
-    /// Blocks until it holds enough slots for `share`.
+    /// Blocks until the caller has locked enough slots for `share`.
     pub(crate) fn acquire(share: MachineShare) -> ClusterSlot {
         let needed = usize::from(match share {
             MachineShare::Quarter => SLOT_COUNT / 4,
@@ -49,7 +49,8 @@ impl ClusterSlot {
         let mut locks = Vec::new();
         loop {
             for index in 0..SLOT_COUNT {
-                // A lock belongs to the open file, so a slot that this caller already holds counts as taken.
+                // A lock belongs to one open file handle. Reopening a slot that this caller already holds
+                // therefore finds it locked, and the slot is not counted twice.
                 let file = open_lock_file(&index.to_string());
                 match file.try_lock() {
                     Ok(()) => locks.push(file),

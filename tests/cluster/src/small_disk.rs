@@ -69,7 +69,7 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // The holder may already have exited, so errors are ignored.
+        // The process may already have exited, so errors are ignored.
         let _killed = self.namespace_holder.kill();
         let _status = self.namespace_holder.wait();
     }

@@ -1,7 +1,7 @@
 //! Detects stalls of the whole machine, so that they are not counted as cluster downtime.
 //!
-//! A thread periodically writes and syncs one page on the disk that the nodes use. It does nothing else, so a
-//! late tick means that the machine stalled.
+//! On each tick, a thread writes and syncs one page on the disk that the nodes use. The thread does nothing
+//! else, so a late tick means that the machine stalled.
 
 use std::fs::File;
 use std::io::{Seek, Write};
@@ -17,7 +17,7 @@ const TICK_INTERVAL: Duration = Duration::from_millis(50);
 /// Lateness above which a tick counts as a stall. Shorter waits for CPU or disk are normal under load.
 const STALL_MIN: Duration = Duration::from_millis(250);
 
-/// A stall detector. Its thread stops on drop.
+/// Owns the ticking thread, and stops it on drop.
 #[derive(Debug)]
 pub(crate) struct StallDetector {
     ticker: Arc<Ticker>,

@@ -1,4 +1,5 @@
-//! Certificates issued by the binary under test, and a proxy that lets plain HTTP clients reach an HTTPS node.
+//! TLS helpers for tests: running `flashsale certs`, and a proxy that lets plain HTTP clients reach an HTTPS
+//! node.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};

@@ -1,5 +1,5 @@
-//! Polling with a deadline, and background tasks. Tests wait for conditions only through these functions;
-//! other sleeps are client retry delays or fault timing.
+//! Test helpers that poll for a condition with a timeout, or run a background task. Tests must wait for a
+//! condition with these helpers instead of sleeping. They sleep only to delay a retry or to time a fault.
 
 use std::time::{Duration, Instant};
 
@@ -37,7 +37,8 @@ pub fn wait_until_some<T, F: Future<Output = Option<T>>>(
     }
 }
 
-/// Polls until `poll` returns an empty list. Panics with `description` and the remaining items after `timeout`.
+/// Polls until `poll` returns an empty list. Panics with `description` and the remaining items after
+/// `timeout`.
 #[track_caller]
 pub fn wait_until_empty<F: Future<Output = Vec<String>>>(
     description: &str,
@@ -75,7 +76,7 @@ pub fn wait_until<F: Future<Output = bool>>(
     })
 }
 
-/// A task that loops until its handle is stopped or dropped.
+/// A task that runs until this handle is dropped or [`BackgroundTask::stop`] is called.
 #[derive(Debug)]
 pub struct BackgroundTask<T> {
     stop_on_drop: watch::Sender<()>,

@@ -1,5 +1,5 @@
-//! Holds, payments and orders that the released binary created, and the commands that change them after a
-//! rolling upgrade.
+//! Tests a rolling upgrade from the released binary to the current build. Holds, payments and orders are
+//! created before the upgrade, and changed after it with commands that only the current build supports.
 
 use cluster::{
     Api, ApiRequest, Cluster, ClusterSettings, NODES, Product, ProviderApi, ProviderSimulator, TestCard,
@@ -26,7 +26,7 @@ async fn payments_continue_and_new_commands_wait_for_the_last_node() {
     api.put_product(&Product { max_per_buyer: 2, ..Product::new("shoe", 10).with_provider_payment() }).await;
     let order = await_captured_order(api, &purchase(api, "buys", TestCard::GOOD).await).await;
     verify_cli_reads(&cluster, &order).await;
-    // The released build does not notice this refund of the remaining amount, made directly at the provider.
+    // Refund the rest of the order directly at the provider. The released build does not notice this.
     let intent = &provider.ledger()[0];
     let refund = format!("payment_intent={}", intent.id);
     provider_api.post(&intent.secret_key(), "/v1/refunds", &refund).await.assert_ok();
@@ -44,7 +44,7 @@ async fn payments_continue_and_new_commands_wait_for_the_last_node() {
         let mut state = Vec::new();
         for path in [&held, &abandoned_reservation, &order, "/v1/products/shoe"] {
             let mut object = record_get(api, 1, path).await.response;
-            // The ticket in this URL depends on the time of the request.
+            // Ignore this URL, because it contains an access token that depends on the time of the request.
             object["stream_url"].take();
             state.push(object);
         }
@@ -65,7 +65,8 @@ async fn payments_continue_and_new_commands_wait_for_the_last_node() {
     let challenge = json_str(&challenged["payment"]["next_action"]["redirect_to_url"]["url"]);
     provider_api.post("", challenge, "outcome=succeed").await;
     await_captured_order(api, &passing_reservation).await;
-    // The first poll of the provider's events finds the refund, before the `/sync` request below is sent.
+    // The upgraded cluster polls the provider's events, and so finds the earlier refund without the `/sync`
+    // request that is sent below.
     let refunded = await_field(api, 1, &order, "/status", "refunded").await;
     assert_eq!(refunded["returned_quantity"], 0);
     for request in requests {
@@ -78,7 +79,7 @@ async fn payments_continue_and_new_commands_wait_for_the_last_node() {
     cli::run(&cluster, "reconcile --config cluster.toml").await;
 }
 
-/// Returns one request for each checkout feature that needs the current state machine version.
+/// Returns one request for each checkout feature that works only after all nodes are upgraded.
 fn requests_with_new_values(held: &str, challenged: &str, order: &str) -> [ApiRequest; 7] {
     let put_product = |field: &str, value: Value| {
         let mut product = Product::new(field, 1).to_json();
@@ -98,7 +99,7 @@ fn requests_with_new_values(held: &str, challenged: &str, order: &str) -> [ApiRe
     ]
 }
 
-/// Checks that the current CLI accepts the released server's responses, which lack the new fields.
+/// Checks that the current CLI accepts the released server's responses, which lack the fields added since.
 async fn verify_cli_reads(cluster: &Cluster, order: &str) {
     let id = order.trim_start_matches("/v1/orders/");
     cli::run(cluster, &format!("order refund {id} --amount 100")).await;
@@ -128,7 +129,7 @@ async fn purchase(api: &Api, buyer: &str, card: TestCard) -> String {
     create_reservation(api, buyer, "purchases", body).await
 }
 
-/// Returns the order's path.
+/// Waits until the reservation is paid and its payment is captured. Returns the order's path.
 async fn await_captured_order(api: &Api, reservation: &str) -> String {
     let paid = await_field(api, 1, reservation, "/status", "paid").await;
     let order = format!("/v1/orders/{}", json_str(&paid["order_id"]));

@@ -1,4 +1,5 @@
-//! A cluster whose clocks start two days behind, so that a restart makes its orders old enough to archive.
+//! A test cluster whose clocks start two days behind. After a restart with correct clocks, its orders are old
+//! enough to be moved from memory to archive files.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -46,14 +47,14 @@ impl BackdatedSale {
         self.send_expecting_success(&ApiRequest::get(path).with_admin_token()).await
     }
 
-    /// Creates a product with external payment. `fields` override the defaults.
+    /// Creates a product whose payments the caller confirms, without Stripe. `fields` override the defaults.
     pub(crate) async fn put_product(&self, id: &str, fields: Value) {
         let product = Product { max_per_buyer: 100, ..Product::new(id, 100) };
         let response = self.cluster.api.put_product_with_fields(&product, fields).await;
         assert!(response.is_success(), "{response:?}");
     }
 
-    /// Reserves one unit. The reference is `cart-KEY`, and the metadata is an address that contains `buyer`.
+    /// Reserves one unit, with the reference `cart-{key}` and the email `{buyer}@example.com` as metadata.
     pub(crate) async fn reserve(&self, product: &str, buyer: &str, key: &str) -> ApiResponse {
         let metadata = json!({ "email": format!("{buyer}@example.com") });
         let body = json!({ "quantity": 1, "reference": format!("cart-{key}"), "metadata": metadata });
@@ -73,7 +74,7 @@ impl BackdatedSale {
     }
 
     /// Archives `products`, restarts the cluster with its clocks two days later, and waits until the archive
-    /// has `orders` orders.
+    /// files contain `orders` orders.
     pub(crate) async fn archive_and_advance_clocks(&mut self, products: &[&str], orders: u64) {
         for product in products {
             self.send_expecting_success(
@@ -102,7 +103,7 @@ impl BackdatedSale {
         .await;
     }
 
-    /// Reads all pages of a list from `node`, two orders at a time. Uses the admin token, because
+    /// Reads all pages of an order list from `node`, two orders at a time. Uses the admin token, because
     /// `consistent=true` needs a token.
     pub(crate) async fn list_all_pages(&self, node: u64, request: &ApiRequest) -> Vec<Value> {
         let (mut orders, mut after) = (Vec::new(), String::new());

@@ -21,7 +21,7 @@ async fn late_refunds_and_disputes_restore_their_orders() {
     sale.archive_and_advance_clocks(&["shoe"], 4).await;
     sale.cluster.run_cli(&NODES, "reconcile --config cluster.toml").await.assert_success();
 
-    // The first attempt must succeed, so this request is not retried.
+    // Send without retries: refunding an archived order must succeed on the first request.
     let request = cluster::refund_request(&refunded.id, "late", json!({ "amount": 300 }));
     let refund = sale.cluster.api.client.send(2, &request).await.expect("a response");
     assert!(refund.is_success(), "{refund:?}");

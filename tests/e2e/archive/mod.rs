@@ -1,4 +1,4 @@
-//! Tests the archive of finished sales, and the erasure of buyers.
+//! Tests the archiving of orders after a sale has finished, and the erasure of a buyer's data.
 
 pub(crate) mod backdated_sale;
 mod erasure;

@@ -10,8 +10,8 @@ use super::backdated_sale::{BackdatedSale, id_of};
 #[tokio::test]
 async fn archived_orders_read_as_before() {
     let mut sale = BackdatedSale::start(ClusterSettings::light_load()).await;
-    // Interleave the orders of three products that will be archived, each in its own file, and of a product
-    // that stays on sale.
+    // Interleave the orders of four products. The first three will be archived, each in its own file. The
+    // fourth stays on sale.
     let products = ["shoe.41", "shoe.42", "hat", "running"];
     for product in products {
         sale.put_product(product, json!({})).await;
@@ -45,7 +45,8 @@ async fn archived_orders_read_as_before() {
     assert_eq!(sale.cluster.run_cli(&NODES, "order export").await.stdout, export);
     assert_eq!(sale.send(&ApiRequest::get(&reads[0]).buyer("ann")).await.status, 200);
     assert_eq!(sale.send(&ApiRequest::get(&reads[0]).buyer("bob")).await.status, 404);
-    // Build an unknown id that differs from a real id only in bits that the archive index does not store.
+    // Build an unknown id that the archive's index cannot tell from a real id. The index stores only part of
+    // each id, and the two ids differ in another part.
     let (head, tail) = orders[0].split_at(24);
     let unknown = format!("{head}{}{}", if tail.starts_with('0') { '1' } else { '0' }, &tail[1..]);
     assert_eq!(
@@ -55,8 +56,8 @@ async fn archived_orders_read_as_before() {
     assert_eq!(sale.send(&cluster::refund_request(&unknown, "unknown", json!({}))).await.status, 404);
     sale.assert_clean_audit().await;
 
-    // Between two pages, returns move the cursor's order and the next order from the archive back into
-    // memory.
+    // Paging must continue correctly if orders leave the archive between two pages. Returning a unit moves an
+    // order back into memory, so do that for the last order of one page and the first order of the next.
     let ids: Vec<_> = before[0].as_array().expect("JSON array").iter().map(id_of).collect();
     for id in &ids[5..7] {
         sale.send_expecting_success(&cluster::return_units_request(id, id, 1)).await;
@@ -93,7 +94,7 @@ async fn sale_with_several_files_lists_as_before() {
     let mut sale = BackdatedSale::start(ClusterSettings::default()).await;
     let free = json!({ "stock": ORDERS, "payment": "none", "price": { "amount": 0, "currency": "usd" } });
     sale.put_product("ticket", free).await;
-    // Concurrent requests share batches, so many orders have the same creation time.
+    // Concurrent requests are committed together, so many orders get the same creation time.
     let buy = async |number: u64| {
         let request = ApiRequest::post("/v1/products/ticket/purchases").buyer(format!("buyer-{number}"));
         sale.send_expecting_success(&request.idempotency_key("buy").body(json!({ "quantity": 1 }))).await;

@@ -1,4 +1,5 @@
-//! Tests that a node recovers its archive after a restart, damage or replacement.
+//! Tests that a node recovers its archive (the files that hold the orders of finished sales) after a restart,
+//! after file damage, and when it replaces another node.
 
 use std::path::Path;
 
@@ -7,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::backdated_sale::{BackdatedSale, TIMEOUT, id_of};
 
-/// Returns a cluster with one archive file, and the orders in it.
+/// Starts a sale and moves its orders into one archive file. Returns the sale and those orders.
 async fn start_archived_sale(settings: ClusterSettings) -> (BackdatedSale, Vec<Value>) {
     let mut sale = BackdatedSale::start(settings).await;
     sale.put_product("shoe", json!({})).await;
@@ -31,7 +32,7 @@ async fn assert_serves_orders(sale: &BackdatedSale, node: u64, orders: &[Value])
     );
 }
 
-/// Changes a byte of the file's last order, and returns the original content.
+/// Flips a bit in the archive file's last byte, which belongs to an order. Returns the original content.
 fn corrupt_last_byte(path: &Path) -> Vec<u8> {
     let original = std::fs::read(path).expect("the file is readable");
     let mut bytes = original.clone();

@@ -18,7 +18,8 @@ async fn restore(cluster: &Cluster, config: &str) -> CliOutput {
     cluster.run_cli(&[1], &format!("restore --from backup --config {config}")).await
 }
 
-/// Sends a request to the queue of `coat` for each of three buyers, and returns each place's status and position.
+/// Sends a request to the waiting-room queue of `coat` for each of three buyers, and returns each buyer's
+/// status and position.
 async fn request_queue_entries(cluster: &Cluster, node: u64, method: Method) -> Value {
     let mut places = Vec::new();
     for buyer in ["alice", "bob", "carol"] {
@@ -35,7 +36,7 @@ fn assert_private(dir: &Path) {
     assert_eq!(mode & 0o077, 0, "{} is accessible to other users: {mode:o}", dir.display());
 }
 
-/// Checks the errors of `flashsale backup`, after a backup was written to `backup`.
+/// Checks the errors of `flashsale backup`. The directory `backup` must already contain a backup.
 async fn check_backup_errors(cluster: &Cluster) {
     cluster.run_cli(&[1], "backup --out backup").await.assert_fails(2, "is not empty");
 
@@ -58,7 +59,7 @@ async fn backup_under_load_restores_all_acknowledged_writes() {
     let mut cluster =
         Cluster::start(ClusterSettings { spare_nodes: &[4, 5, 6], ..ClusterSettings::with_small_log() })
             .await;
-    // Leaves every shard with a snapshot that is too old for the real backup to reuse.
+    // This early backup leaves every shard with an outdated snapshot, which the later backup must not reuse.
     cluster.run_cli(&[2, 1, 3], "backup --out early").await.assert_success();
     let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
     load.wait_for_total_grants(STOCK + 20).await;

@@ -1,4 +1,5 @@
-//! Tests that a backup includes the event journal (the files that store the events) and the order archive.
+//! Tests that a backup includes the event journal and the order archive: the files that store the events and
+//! the orders of finished sales.
 
 use std::future::{IntoFuture, ready};
 use std::os::unix::fs::PermissionsExt;
@@ -109,7 +110,8 @@ async fn restored_cluster_has_pending_events_and_archived_orders_but_no_erased_b
         )
         .await;
     }
-    // The backup starts before the leader has rewritten the buyer's archive file.
+    // Erasing a buyer makes the leader rewrite the archive file with that buyer's order. The backup starts
+    // before that rewrite, and must still contain nothing about the buyer.
     sale.send_expecting_success(
         &ApiRequest::post(format!("/v1/buyers/{ERASED_BUYER}/erase")).with_admin_token(),
     )

@@ -1,6 +1,6 @@
-//! Restores a backup that has payments in flight after all nodes are lost. The new cluster must finish every
-//! payment that it knows about and never charge twice. `flashsale reconcile` must report the payments that it
-//! cannot know about.
+//! Takes a backup while payments are in flight, loses all nodes, and restores the backup into a new cluster.
+//! The new cluster must finish every payment that it knows about and never charge twice. `flashsale
+//! reconcile` must report the payments that are missing from the backup.
 
 use std::future::ready;
 
@@ -14,13 +14,13 @@ use crate::membership::cluster_loss::{
 
 /// Delay before the restore, in milliseconds. It exceeds every hold duration and payment deadline.
 const LATE_RESTORE_DELAY_MS: i64 = 3 * 3_600_000;
-/// Subsets of [`IN_FLIGHT_PAYMENTS`]:
-///
-/// - `UNRECORDED_COMPLETED_PAYMENTS`: completed by the old cluster, but their intents are not in the backup.
-/// - `EXPIRED_PAYMENTS`: authorized or captured without the backup recording it, so they expire in a late restore.
-/// - `IN_FLIGHT_ORDER_COUNT`: how many are already orders in the backup.
+/// The numbers of those [`IN_FLIGHT_PAYMENTS`] that the old cluster completed, but whose payment intents are
+/// not in the backup.
 const UNRECORDED_COMPLETED_PAYMENTS: [u64; 2] = [8, 14];
+/// The numbers of the in-flight payments whose authorization or capture the backup does not record. They
+/// expire in a late restore.
 const EXPIRED_PAYMENTS: [u64; 4] = [6, 9, 12, 15];
+/// The number of in-flight payments that already have an order in the backup.
 const IN_FLIGHT_ORDER_COUNT: usize = 4;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -86,8 +86,8 @@ async fn check_charges(
     for node in NEW_NODES {
         listed.push(scenario.wait_for_orders(node, order_count).await);
     }
-    // Read the ledger last. Listing waits for captures, and the ledger must be at least as recent as the
-    // lists.
+    // Read the provider's ledger last. `wait_for_orders` waits for payments to be captured, so a ledger read
+    // earlier could lack those captures.
     let ledger = scenario.provider.ledger();
     let mut violations = charged_once::violations(&ledger);
     violations.extend(scenario.provider.violations());
@@ -96,8 +96,9 @@ async fn check_charges(
     scenario.provider.assert_no_violations(&violations);
 }
 
-/// Follows the procedure in `docs/operations.md`. A hold that still exists is paid again with the same card,
-/// which causes no second charge. Payments without a reservation are cancelled or refunded at the provider.
+/// Resolves the payments that `flashsale reconcile` reported, as `docs/operations.md` tells operators to. A
+/// hold that still exists is paid again with the same card, which causes no second charge. Payments without a
+/// reservation are cancelled or refunded at the provider.
 async fn resolve_manually(scenario: &ClusterLossScenario) {
     let ClusterLossScenario { cluster, provider, hold, payer, .. } = scenario;
     let paid = pay(cluster, payer, hold).await;

@@ -1,5 +1,5 @@
 //! Scenario in which a cluster is lost with payments in flight. A backup is taken during the payments, more
-//! payments follow, and then all nodes are killed. The provider keeps running.
+//! payments follow, and then all nodes are killed. The simulated payment provider keeps running.
 
 use std::collections::BTreeSet;
 use std::future::ready;
@@ -22,15 +22,16 @@ pub(crate) const NEW_NODES: [u64; 3] = [4, 5, 6];
 ///
 /// - `COMPLETED_PAYMENTS`: finished before the backup.
 /// - `IN_FLIGHT_PAYMENTS`: in progress during the backup.
-/// - `PAYMENT_AFTER_BACKUP`: started after the backup, for a hold that is in the backup.
+/// - `PAYMENT_AFTER_BACKUP`: started after the backup, for an unpaid reservation that is in the backup.
 /// - `LOST_CAPTURED_PAYMENTS`: reserved and paid after the backup.
-/// - `LOST_AUTHORIZED_PAYMENTS`: authorized after the backup, but the cluster is lost before it gets the response.
+/// - `LOST_AUTHORIZED_PAYMENTS`: authorized after the backup. The cluster is lost before the response
+///   arrives.
 pub(crate) const COMPLETED_PAYMENTS: RangeInclusive<u64> = 1..=4;
 pub(crate) const IN_FLIGHT_PAYMENTS: RangeInclusive<u64> = 5..=16;
 pub(crate) const PAYMENT_AFTER_BACKUP: u64 = 17;
 pub(crate) const LOST_CAPTURED_PAYMENTS: RangeInclusive<u64> = 18..=19;
 pub(crate) const LOST_AUTHORIZED_PAYMENTS: RangeInclusive<u64> = 20..=21;
-/// Number of [`IN_FLIGHT_PAYMENTS`] payments that the old cluster completes after the backup: every second one.
+/// Number of [`IN_FLIGHT_PAYMENTS`] (every second one) that the old cluster completes after the backup.
 const COMPLETED_AFTER_BACKUP_COUNT: usize = 6;
 
 /// Delays of provider calls. `SHORT_DELAY` ends before the old cluster is lost, `LONG_DELAY` ends after, and
@@ -42,8 +43,8 @@ const DELAY_BEYOND_TEST_END: Duration = Duration::from_secs(120);
 pub(crate) const PAYMENT_TIMEOUT: Duration = Duration::from_secs(60);
 const REFUND_AMOUNT: i64 = 300;
 
-/// Returns a fault script that stalls the in-flight payments at three steps in turn: intent created but not
-/// recorded, authorized but not recorded, and ordered but not captured.
+/// Returns a fault script for the provider simulator. Each in-flight payment stalls at one of three points in
+/// turn: after its intent is created, after it is authorized, or before it is captured.
 fn fault_script() -> String {
     let steps = [("delay_after", "create"), ("delay_after", "confirm"), ("delay_before", "capture")];
     let delay_fault = |order: u64, (kind, step): (&str, &str), delay: Duration| {
@@ -64,11 +65,12 @@ fn fault_script() -> String {
 pub(crate) struct ClusterLossScenario {
     pub(crate) cluster: Cluster,
     pub(crate) provider: ProviderSimulator,
-    /// The buyers that paid before the backup, followed by the buyer that paid its hold after the backup.
+    /// The results of the buyers who paid before the backup, followed by the result of `payer`'s reservation
+    /// request.
     pub(crate) records: Vec<AttemptRecord>,
     /// The buyers whose payments were in flight during the backup. They keep retrying.
     pub(crate) in_flight_buyers: JoinHandle<Vec<AttemptRecord>>,
-    /// The hold that `payer` paid after the backup.
+    /// The id of the reservation that `payer` made before the backup and paid after it.
     pub(crate) hold: String,
     pub(crate) payer: Customer,
     /// An order that was partially refunded after the backup.
@@ -110,14 +112,14 @@ impl ClusterLossScenario {
         cluster.wait_until_ready().await;
     }
 
-    /// Waits until no payment tasks are pending. A shard that has no leader at that moment reports none, so
-    /// this can return early.
+    /// Waits until no payment tasks are pending. A shard without a leader reports no tasks, so this can
+    /// return early.
     pub(crate) async fn wait_until_idle(&self) {
         self.cluster.api.wait_for_payment_tasks(&NEW_NODES, 0, PAYMENT_TIMEOUT).await;
     }
 
-    /// Asserts that `flashsale reconcile` reports exactly the payments with these `numbers`, each with the
-    /// right kind.
+    /// Asserts that `flashsale reconcile` reports exactly the payments with these `numbers`: uncaptured ones
+    /// as `held_charge` and the others as `extra_charge`.
     pub(crate) async fn assert_reconcile_reports(&self, numbers: &[u64]) {
         let ledger = self.provider.ledger();
         let intents = ledger.iter().filter(|intent| numbers.contains(&intent.number));
@@ -136,8 +138,8 @@ impl ClusterLossScenario {
         assert_eq!(run.status, i32::from(!numbers.is_empty()), "{run:?}");
     }
 
-    /// Waits until a restored node lists `count` captured orders, and returns them. The refund that is missing
-    /// from the backup must have been found in the provider's events.
+    /// Waits until a restored node lists `count` captured orders, and returns them. Also waits for the refund
+    /// of `refunded_order`, which is not in the backup and must be recovered from the provider's events.
     pub(crate) async fn wait_for_orders(&self, node: u64, count: usize) -> Vec<Order> {
         let api = &self.cluster.api;
         let has_refund =
@@ -151,7 +153,7 @@ impl ClusterLossScenario {
     }
 }
 
-/// Takes the backup while all [`IN_FLIGHT_PAYMENTS`] payments are in progress.
+/// Takes the backup while all [`IN_FLIGHT_PAYMENTS`] are in progress.
 async fn back_up(cluster: &Cluster, provider: &ProviderSimulator) {
     let is_authorized = |intent: &LedgerIntent| intent.is_uncaptured();
     wait_until("all payments are in flight and 8 are authorized", PAYMENT_TIMEOUT, || {
@@ -259,7 +261,7 @@ pub(crate) async fn pay(cluster: &Cluster, payer: &Customer, hold: &str) -> Valu
     .await
 }
 
-/// Kills all nodes just after the provider has authorized the [`LOST_AUTHORIZED_PAYMENTS`] payments.
+/// Kills all nodes just after the provider has authorized the [`LOST_AUTHORIZED_PAYMENTS`].
 async fn kill_cluster(cluster: &mut Cluster, provider: &ProviderSimulator, checkout: &CheckoutClient) {
     let interrupted = spawn_payments(checkout, LOST_AUTHORIZED_PAYMENTS);
     wait_until("the last payments are authorized", PAYMENT_TIMEOUT, || {

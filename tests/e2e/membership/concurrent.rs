@@ -1,5 +1,5 @@
-//! Tests concurrent replacements. A second replacement of the same node is refused while the first is in
-//! progress, and replacements of different nodes both complete.
+//! Tests concurrent replacements of cluster nodes. A second replacement of the same node is refused while the
+//! first is in progress, and replacements of different nodes both complete.
 
 use std::time::Duration;
 

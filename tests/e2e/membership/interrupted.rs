@@ -1,4 +1,5 @@
-//! Interrupts node replacements at different stages and checks that rerunning the same command resumes them.
+//! Interrupts the CLI command that replaces a cluster node, at different stages, and checks that running the
+//! command again completes the replacement.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -16,7 +17,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// The node that is killed during the replacement. The CLI process is killed too.
 #[derive(Clone, Copy, Debug)]
 enum Victim {
-    /// The node that serves the command.
+    /// The node that the CLI sends the replacement request to.
     Coordinator,
     NewNode,
     /// The coordinator and the new node.
@@ -43,7 +44,7 @@ async fn interrupted_replacement_resumes() {
     let replacements = [
         (2, 4, Victim::Coordinator, KillStage::Learner),
         (3, 5, Victim::NewNode, KillStage::Voter),
-        // Replaces the node that was added first.
+        // Node 4 joined the cluster in the first replacement above.
         (4, 6, Victim::Both, KillStage::Learner),
     ];
     for (old, new, victim, stage) in replacements {

@@ -1,4 +1,5 @@
-//! Tests operator tasks under buyer load: node replacement, rolling restarts, backup and restore.
+//! Tests operator tasks while simulated buyers keep sending requests: node replacement, rolling restarts,
+//! backup and restore.
 
 mod backup;
 mod backup_history;

@@ -11,7 +11,7 @@ use crate::membership::operator::{assert_voters, shard_roles, start_replacement_
 const STOCK: u64 = 300;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The original node, its replacement that is lost, and the node that replaces both.
+/// `LOST_NODE` starts to replace `OLD_NODE` and is then destroyed. `NEW_NODE` replaces both.
 const OLD_NODE: u64 = 3;
 const LOST_NODE: u64 = 4;
 const NEW_NODE: u64 = 5;
@@ -53,7 +53,7 @@ async fn run_scenario(old_node: OldNodeState) {
     let new_config = start_replacement_node(&mut cluster, OLD_NODE, NEW_NODE).await;
     let premature = try_replace_node(&cluster, &[1, 2], OLD_NODE, NEW_NODE).await;
     premature.assert_one_line_error(1, &["node 4 is still replacing node 3", "`--old 4 --new 5`"]);
-    // The old node is listed first. If it is running, it rejects the request and the CLI tries the next node.
+    // The CLI contacts the old node first. A running old node rejects the request, so the CLI tries the next.
     for removed in [LOST_NODE, OLD_NODE] {
         try_replace_node(&cluster, &[OLD_NODE, 1, 2], removed, NEW_NODE).await.assert_success();
     }
@@ -84,8 +84,8 @@ async fn run_scenario(old_node: OldNodeState) {
 
 /// Advances the replacement until it is complete in at least one shard.
 ///
-/// Usually another shard is still incomplete, because the old node must first transfer leadership of one
-/// shard and another is under load. If all shards complete together, the test's assertions still hold.
+/// Another shard is usually still incomplete: one shard must first move its leadership off the old node, and
+/// one shard is under load. The test also passes if all shards complete together.
 async fn replace_partially(cluster: &Cluster) {
     wait_until("every node leads a shard", TIMEOUT, async || {
         cluster.api.leaders(1).await == [Some(1), Some(2), Some(OLD_NODE)]
@@ -99,7 +99,7 @@ async fn replace_partially(cluster: &Cluster) {
     assert!(lost_roles.contains(&Some("voter".to_owned())), "the new node should be a voter: {lost_roles:?}");
 }
 
-/// Sends one replacement request and returns the stage of each shard.
+/// Sends one request to replace the old node, and returns the replacement's stage in each shard.
 async fn advance_replacement(cluster: &Cluster) -> Vec<String> {
     let peer = cluster.ports.peer(LOST_NODE).to_string();
     let request = ApiRequest::new(reqwest::Method::PUT, format!("/v1/cluster/nodes/{OLD_NODE}/replacement"));

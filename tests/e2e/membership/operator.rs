@@ -1,4 +1,4 @@
-//! Replaces nodes as an operator would, and reads the resulting membership.
+//! Test helpers that replace nodes as an operator would, and read the resulting membership.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub(crate) async fn replace_node(cluster: &Cluster, nodes: &[u64], old: u64, new
     run
 }
 
-/// Starts `new` with a configuration in which it replaces `old`, and returns that configuration.
+/// Starts node `new` with a configuration in which it replaces node `old`. Returns the path of that file.
 pub(crate) async fn start_replacement_node(cluster: &mut Cluster, old: u64, new: u64) -> PathBuf {
     let config = cluster.write_replacement_config(old, new);
     start_and_wait_for_http(cluster, new, &config).await;
@@ -42,14 +42,15 @@ pub(crate) async fn start_and_wait_for_http(cluster: &mut Cluster, node: u64, co
     wait_until("the node responds", STARTUP_TIMEOUT, is_up).await;
 }
 
-/// Asserts that `via` reports each of `nodes` as a voter in every shard.
+/// Asserts that each of `nodes` is a voter in every shard, according to node `via`.
 pub(crate) async fn assert_voters(cluster: &Cluster, via: u64, nodes: &[u64]) {
     for &node in nodes {
         assert_eq!(shard_roles(cluster, via, node).await, vec![Some("voter".to_owned()); 3], "node {node}");
     }
 }
 
-/// Returns the role of `node` in each shard as reported by `via`, with `None` where it is not a member.
+/// Returns the role of `node` in each shard according to node `via`, with `None` where `node` is not a
+/// member.
 pub(crate) async fn shard_roles(cluster: &Cluster, via: u64, node: u64) -> Vec<Option<String>> {
     let request = ApiRequest::get("/v1/cluster").with_admin_token();
     let Ok(response) = cluster.api.client.send(via, &request).await else { return Vec::new() };

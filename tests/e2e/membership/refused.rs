@@ -1,5 +1,5 @@
-//! Tests invalid replacements. Each must fail with a one-line reason and leave the membership unchanged.
-//! Likewise, empty nodes must not bootstrap a second cluster beside an existing one.
+//! Tests invalid requests to replace a node. Each must fail with a one-line reason and leave the membership
+//! unchanged. Also tests that nodes without data do not bootstrap a second cluster beside an existing one.
 
 use std::time::Duration;
 
@@ -44,7 +44,8 @@ async fn unsafe_replacements_are_refused() {
 
     start_and_wait_for_http(&mut cluster, 4, &config).await;
     assert_refused(&cluster, 7, 4, &["node 7 is not a member"]).await;
-    // A pair that never took part in a replacement must not be reported as done, and no node may be retired.
+    // Node 3 is a member and node 7 is not, which is also how a finished replacement of 7 by 3 would look.
+    // That replacement never happened, so the command must fail and must not mark an id as replaced.
     assert_refused(&cluster, 7, 3, &["node 7 is not a member", "`--old` names the node to remove"]).await;
     assert_refused(&cluster, 4, 2, &["node 4 is not a member", "`flashsale cluster status`"]).await;
     cluster.kill(&[3]);
@@ -88,8 +89,8 @@ async fn node_with_different_history_is_refused() {
     assert_refused(&cluster, 2, 4, &["node 4 already has data from a different history"]).await;
 }
 
-/// Two empty nodes start while the third configured node, which has data, is down. They form a quorum, but
-/// must not bootstrap a new cluster.
+/// Two nodes without data start while the third configured node, which has data, is down. The two form a
+/// quorum, but must not bootstrap a new cluster.
 #[tokio::test]
 async fn empty_nodes_do_not_bootstrap_while_third_restarts() {
     let mut cluster =

@@ -1,4 +1,5 @@
-//! Replaces a node under load, both when it is lost with its disk and when it is still running.
+//! Tests replacing a node under load. In one test the old node is lost with its disk, and in the other it is
+//! still running.
 
 use std::time::{Duration, Instant};
 

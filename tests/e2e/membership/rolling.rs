@@ -1,5 +1,5 @@
-//! Restarts every node in turn under load. A client that gets a 503 or 504 must soon get a definite response
-//! by retrying with the same idempotency key.
+//! Restarts every node in turn under load. A client that gets a 503 or 504 retries with the same idempotency
+//! key, and must soon get a successful response.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ use cluster::{
 const STOCK: u64 = 400;
 /// Number of clients whose retries are measured.
 const CLIENTS: u64 = 12;
-/// Maximum allowed time from the first 503 or 504 to a definite response.
+/// Maximum allowed time from a request's first 503 or 504 to its final response.
 const RETRY_LATENCY_MAX: Duration = Duration::from_secs(2);
 /// Time for which clients keep retrying, to distinguish a late response from none.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(20);

@@ -1,4 +1,4 @@
-//! Operating clusters of 1, 3, 5 and 7 nodes.
+//! Tests the status check, membership, restore and node replacement on clusters of 1 to 7 nodes.
 
 use cluster::invariants::check_cluster_state;
 use cluster::{AttemptRecord, BuyerLoad, Cluster, ClusterSettings, LinkState, LoadProfile, Product};
@@ -28,7 +28,7 @@ async fn single_node_leads_and_warns_about_failover() {
     assert_eq!(cluster.node(1).count_in_log("no failover"), 1);
     let run = cluster.run_cli(&[1], STATUS_CHECK).await;
     assert!(run.status == 0 && run.stdout.contains("no failover"), "{run:?}");
-    // The alert for a shard without a leader reads this metric.
+    // Operators' "no leader" alert reads this metric, so a single node must report it too.
     assert_eq!(cluster.api.metric_sum(1, "flashsale_raft_is_leader", "shard=\"0\"").await, Some(1));
     try_replace_node(&cluster, &[1], 1, 2).await.assert_fails(1, "flashsale backup");
     assert!(cluster.stop(1).await.success());

@@ -17,8 +17,8 @@ pub(crate) struct Sample {
     pub(crate) value: f64,
 }
 
-/// Parses and merges the output of several nodes, keyed by the name used in queries. Only the `_count` series
-/// of a histogram is kept.
+/// Parses and merges the output of several nodes. Each key is a metric's name as written in a Prometheus
+/// query, including any `_total` or `_info` suffix. Only the `_count` series of a histogram is kept.
 pub(crate) fn parse(texts: &[String]) -> BTreeMap<String, MetricFamily> {
     let mut metrics = BTreeMap::new();
     for text in texts {

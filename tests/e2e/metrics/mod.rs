@@ -16,7 +16,7 @@ use crate::metrics::exposition::MetricFamily;
 
 const PRODUCT: &str = "shoe";
 const STOCK: u64 = 20;
-/// Numbers of buyers that pay and that only reserve.
+/// The number of buyers that pay. Another `HOLDING_BUYERS` buyers reserve and never pay.
 const PAYING_BUYERS: usize = 6;
 const HOLDING_BUYERS: usize = 3;
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -58,7 +58,7 @@ async fn sell(cluster: &Cluster) {
     assert_eq!(refunded.status, 202, "{refunded:?}");
 }
 
-/// Creates a paused queue with one waiting buyer, and a draw (lottery) that accepts entries.
+/// Creates a paused waiting-room queue with one buyer in it, and a lottery draw that accepts entries.
 async fn create_queue_and_draw(cluster: &Cluster) {
     let queue = json!({ "mode": "queue", "max_active": 1, "max_waiting": 4, "paused": true });
     for (group, access) in
@@ -123,7 +123,7 @@ fn assert_matches_reference(metrics: &Metrics) {
     }
 }
 
-/// Checks the metrics whose values the sale determines.
+/// Checks the values of the metrics after `sell` and `create_queue_and_draw` have run.
 fn assert_values(metrics: &Metrics) {
     let sum = |name: &str, labels: &[(&str, &str)]| metrics[name].sum(labels);
     let (paid, held) = (PAYING_BUYERS as f64, HOLDING_BUYERS as f64);

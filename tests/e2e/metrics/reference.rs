@@ -13,7 +13,7 @@ pub(crate) struct DocumentedMetric {
     pub(crate) labels: BTreeMap<String, Option<BTreeSet<String>>>,
 }
 
-/// Returns all rows by metric name.
+/// Returns the documentation of every metric, keyed by metric name.
 pub(crate) fn documented_metrics() -> BTreeMap<String, DocumentedMetric> {
     let mut rows = BTreeMap::new();
     for table in METRICS_DOC.split(TABLE_HEADER).skip(1) {
@@ -34,8 +34,8 @@ pub(crate) fn documented_metrics() -> BTreeMap<String, DocumentedMetric> {
     rows
 }
 
-/// Parses a labels cell. Labels are separated by semicolons, or by commas if none has a description. The text
-/// after a colon counts as a list of values only if every item is a code span.
+/// Parses a cell of the Labels column. Labels are separated by semicolons, or by commas if the cell has no
+/// colon. The text after a label's colon lists its allowed values only if every item is in backticks.
 fn parse_labels(cell: &str) -> BTreeMap<String, Option<BTreeSet<String>>> {
     if cell == "–" {
         return BTreeMap::new();

@@ -1,4 +1,4 @@
-//! A buyer client that can send request id and trace headers.
+//! An HTTP client that acts as a buyer and can send extra headers, such as a request id or a trace context.
 
 use std::time::Duration;
 

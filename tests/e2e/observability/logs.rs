@@ -6,7 +6,7 @@ use simulator::Account;
 
 use crate::observability::buyer::BuyerClient;
 
-/// The most verbose log filter for every crate that handles a payment.
+/// Turns on verbose logging in every crate that handles a payment, so that a logged secret would show up.
 const LOG_FILTER: &str = "flashsale=trace,gateway=trace,payment=trace,node::payments=trace,node=debug,raft=debug,hyper=trace,\
     hyper_util=trace,hyper_rustls=trace,reqwest=trace,rustls=trace";
 

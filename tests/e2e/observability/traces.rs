@@ -1,4 +1,5 @@
-//! Tests that traces follow a request to the shard's leader on another node, and a payment to the provider.
+//! Tests that a trace follows a request to the shard's leader on another node, and that calls to the payment
+//! provider are traced.
 
 use std::future::ready;
 use std::sync::{Arc, Mutex};
@@ -16,7 +17,7 @@ use tokio::net::TcpListener;
 
 use crate::observability::buyer::BuyerClient;
 
-/// The received batches. Each batch comes from one node.
+/// An OpenTelemetry collector that stores the span batches that it receives. Each batch comes from one node.
 #[derive(Clone, Default)]
 struct FakeCollector(Arc<Mutex<Vec<Bytes>>>);
 
@@ -60,8 +61,9 @@ async fn traces_cover_leader_and_provider_calls() {
     let leader = cluster.shard_state(1, "shoe").await.leader.expect("shard has a leader");
     let follower = NODES.into_iter().find(|node| *node != leader).expect("cluster has a follower");
 
-    // Only a caller with a token can turn sampling off. For other callers the node's own rate applies, which
-    // here samples every request.
+    // Both requests ask not to be sampled, through the flags in `traceparent`. The node honours that only for
+    // the caller with an API token. For the anonymous caller it uses its own sampling rate, which this test
+    // sets to every request.
     let [opted_out, anonymous] = [TRACE_ID + 1, TRACE_ID + 2];
     for (trace, token) in [(opted_out, Some(ADMIN_TOKEN)), (anonymous, None)] {
         let parent = format!("00-{trace:032x}-00f067aa0ba902b7-00");
@@ -91,7 +93,7 @@ async fn traces_cover_leader_and_provider_calls() {
         ("the capture span is exported", &reservation.0, b"capture_intent", &leader_id),
     ];
     for (description, trace, name, node) in spans {
-        // The protobuf encoding of a string attribute with this one-byte value.
+        // The protobuf encoding of the attribute `service.instance.id`, whose value is the one-digit node id.
         let node = [b"service.instance.id\x12\x03\x0a\x01", node.as_bytes()].concat();
         wait_until(description, TIMEOUT, || ready(collector.has_batch_with(&[trace, name, &node]))).await;
     }

@@ -11,7 +11,7 @@ use cluster::{
 use simulator::IntentStatus;
 
 const STOCK: u64 = 100;
-/// Buyers per scenario. One reserves and pays in two calls, and the others use one call.
+/// The first buyer of a scenario reserves and pays in two requests. The others do both in one request.
 const BUYERS_PER_SCENARIO: usize = 4;
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -78,8 +78,8 @@ fn expected_status(record: &AttemptRecord) -> &'static str {
     scenario_of(record).1
 }
 
-/// Checks that each card has its own intent, and that failed intents are cancelled so that they cannot be
-/// charged later.
+/// Checks that each card that a buyer tried has its own payment intent, and that failed intents are cancelled
+/// so that they cannot be charged later.
 async fn check_intents(provider: &ProviderSimulator, records: &[AttemptRecord]) {
     for record in records {
         let (cards, final_status) = scenario_of(record);
@@ -100,8 +100,8 @@ async fn check_intents(provider: &ProviderSimulator, records: &[AttemptRecord]) 
     }
 }
 
-/// Checks that another card is refused after three payment attempts, and on a reservation that is paying or
-/// paid.
+/// Checks that a reservation refuses another card if it has had three payment attempts, or if its status is
+/// `paying` or `paid`.
 async fn check_further_payment_refused(cluster: &Cluster, records: &[AttemptRecord]) {
     let mut refused = 0;
     for record in records {

@@ -1,4 +1,4 @@
-//! HTTP client for single buyer and admin requests.
+//! The HTTP client that the payment tests use to send buyer and admin requests.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ pub(crate) struct ShopClient<'c> {
 }
 
 impl ShopClient<'_> {
-    /// Sends a request, retrying on any node until the response is definite.
+    /// Sends a request. Retries on each node in turn until it gets a response other than 503 or 504.
     pub(crate) async fn send(&self, request: &ApiRequest) -> ApiResponse {
         self.cluster.api.call(1, request).await
     }
@@ -55,14 +55,15 @@ impl ShopClient<'_> {
         .await
     }
 
-    /// Returns the reservation, the product and the audit's payment summary, which a refusal must not change.
+    /// Returns the state that a refused request must not change: the reservation, the product and the
+    /// `payments` section of the cluster's audit report.
     pub(crate) async fn observable_state(&self, buyer: &str, reservation: &str) -> Value {
         let read = |path: String| ApiRequest::get(path).with_admin_token();
         let product = self.send(&read(format!("/v1/products/{PRODUCT}"))).await.body;
         let audit = self.cluster.api.audit(1).await.expect("node responds");
         let mut state = [self.get_reservation(buyer, reservation).await, product, audit["payments"].clone()];
         for object in state.iter_mut().filter_map(Value::as_object_mut) {
-            // The URL contains a ticket that differs on every read.
+            // This URL contains a signed token that differs on every read, so it cannot be compared.
             object.remove("stream_url");
         }
         json!(state)

@@ -1,6 +1,6 @@
-//! Tests a payment that shop staff confirm and capture by hand while the cluster's cancel request is in
-//! flight. The cluster must refund it, retry if the bank returns the refund, and keep an alarm open until the
-//! refund succeeds.
+//! Tests a payment that shop staff confirm and capture by hand at the payment provider, while the cluster is
+//! cancelling it. The cluster must refund the payment and keep an alarm open until the refund succeeds. If
+//! the refund fails at the bank, the cluster must retry it.
 
 use std::time::Duration;
 
@@ -13,7 +13,8 @@ use cluster::{
 const STOCK: u64 = 5;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Delays the first cancel so that the manual capture happens first, and drops all webhook events.
+/// Makes the simulated provider delay the first cancel request, so that the manual capture happens first. The
+/// provider also drops all webhook events.
 const FAULT_SCRIPT: &str = r#"
     [[fault]]
     kind = "delay_before"
@@ -82,7 +83,7 @@ async fn compensating_refund_is_retried_after_bank_returns_it() {
     sampler.stop_and_check().await;
 }
 
-/// Manually captures the only intent and returns its new state.
+/// Confirms and captures the provider's only payment intent, as shop staff would. Returns its new state.
 async fn capture_manually(cluster: &Cluster, provider: &ProviderSimulator) -> LedgerIntent {
     let intent = provider.ledger().pop().expect("the payment attempt created an intent");
     ProviderApi::new(cluster).confirm_and_capture(&intent, TestCard::GOOD.payment_method).await;

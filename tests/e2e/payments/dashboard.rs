@@ -1,4 +1,4 @@
-//! Tests refunds, captures and cancellations that are made in the provider's dashboard.
+//! Tests refunds, captures and cancellations that a merchant makes in the payment provider's dashboard.
 
 use std::future::ready;
 
@@ -10,7 +10,8 @@ use crate::payments::shop::{
     ChangeDetection, PaidOrder, TestShop, assert_contains, assert_problem, assert_response, json_contains,
 };
 
-/// Delays the cluster's capture of the first two payments, so that the dashboard acts first.
+/// Provider simulator faults that delay the cluster's first two captures, so that the test can act in the
+/// dashboard first.
 const SLOW_CAPTURES: &str = r#"
     [[fault]]
     kind = "delay_before"
@@ -37,8 +38,8 @@ async fn polling_finds_dashboard_changes() {
     shop.check_consistency().await;
 }
 
-/// The dashboard captures and refunds while the cluster still waits for the authorization. Webhooks cannot
-/// report this refund, because they arrive before the order exists.
+/// The merchant captures and refunds in the dashboard while the cluster still waits for the authorization.
+/// The webhooks for this refund arrive before the order exists, so only polling can find the refund.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn polling_finds_changes_that_precede_order() {
     let shop = TestShop::start(ChangeDetection::Polling, SLOW_AUTHORIZATION).await;
@@ -67,7 +68,7 @@ async fn unknown_dashboard_refund_is_not_paid_twice() {
 }
 
 async fn run_scenarios(shop: &TestShop) {
-    // These start one at a time, because the faults select payments by their sequence.
+    // Create these two orders one at a time, because `SLOW_CAPTURES` delays only the first two captures.
     let partly_captured = order_with_delayed_capture(shop, "partly-captured", 1).await;
     capture_in_dashboard(shop, &partly_captured.intent, 1_500).await;
     let cancelled = order_with_delayed_capture(shop, "cancelled", 2).await;
@@ -142,7 +143,7 @@ async fn remainder_is_refunded_after_dashboard_refund(shop: &TestShop) {
     shop.assert_units("rest", 0, 0).await;
 }
 
-/// The bank returns the refund five seconds after it succeeded.
+/// With the card `REFUND_FAILS`, a refund first succeeds, and fails five seconds later.
 async fn failed_refund_is_reversed(shop: &TestShop) {
     let hold = shop.create_product_and_hold("reversed", json!({}), 1).await;
     hold.pay_with(TestCard::REFUND_FAILS).await;
@@ -196,7 +197,7 @@ fn succeeded_refund(amount: u64, source: &str) -> Value {
     json!({ "amount": amount, "status": "succeeded", "source": source })
 }
 
-/// Waits until the order has exactly these refunds, which are sorted by amount.
+/// Waits until the order has exactly the `expected` refunds. List them in ascending order of amount.
 async fn wait_for_refunds<const N: usize>(shop: &TestShop, order: &PaidOrder, expected: [Value; N]) {
     let expected = json!(expected.as_slice());
     wait_until_empty(&format!("the refunds are {expected}"), TIMEOUT, || async {

@@ -1,4 +1,5 @@
-//! Tests disputes from opening to decision, and that only consumers that opt in get dispute and return events.
+//! Tests payment disputes from opening to decision. Also tests that events about disputes and returned units
+//! reach only the webhooks and feed readers that opt in.
 
 use std::future::ready;
 use std::sync::{Arc, Mutex};
@@ -101,8 +102,8 @@ async fn win_and_lose_disputes(detection: ChangeDetection) {
     }
     opted_in.assert_receives(&opt_in_events).await;
 
-    // Emit an ordinary event for each order. Once the unfiltered webhook has received those events, its
-    // cursor has passed the earlier dispute and return events.
+    // Refund both orders to emit events that need no opt-in. Events arrive in order, so once the unfiltered
+    // webhook has these events, it has provably skipped the dispute and return events.
     let (accepted, refused) = tokio::join!(shop.refund(&won, json!({})), shop.refund(&lost, json!({})));
     shop.wait_for(&format!("/v1/refunds/{}", accepted.str_field("id")), json!({ "status": "succeeded" }))
         .await;
@@ -126,7 +127,7 @@ async fn open_dispute(shop: &TestShop, order: &PaidOrder) -> String {
     id
 }
 
-/// Asserts the number of open disputes in the audit and in every node's metrics.
+/// Asserts that `GET /v1/audit` and every node's metrics report `count` open disputes.
 async fn assert_open_disputes(shop: &TestShop, count: usize) {
     assert_eq!(shop.alarms().await, vec!["disputed"; count]);
     for node in NODES {

@@ -1,4 +1,5 @@
-//! Tests edits of a hold, and that the edited total is the amount that is charged, confirmed and refunded.
+//! Tests edits of a hold (an unpaid reservation). The edited total must be the amount that is charged,
+//! confirmed and refunded.
 
 use std::time::{Duration, SystemTime};
 
@@ -34,7 +35,7 @@ async fn edit_as_buyer(shop: &TestShop, hold: &Hold<'_>, body: Value) -> ApiResp
     shop.send(&cluster::edit_reservation_request(&hold.id, body).buyer(BUYER)).await
 }
 
-/// Returns the body of an edit that sets one charge.
+/// Returns the body of an edit that sets one extra charge, such as shipping or a discount.
 fn charge_edit_body(kind: &str, amount: i64) -> Value {
     json!({ "charges": [{ "type": kind, "amount": amount }] })
 }
@@ -130,7 +131,7 @@ async fn refused_edit_keeps_hold(shop: &TestShop) {
     for (body, cause) in [
         (json!({ "quantity": 0 }), "quantity"),
         (charge_edit_body("discount", -1_001), "total"),
-        // The provider's minimum is 50 cents.
+        // This discount leaves 49 cents, and the payment provider's minimum is 50 cents.
         (charge_edit_body("discount", -951), "total"),
         (charge_edit_body("discount", 100), "charges"),
         (charge_edit_body("shipping", -100), "charges"),

@@ -1,4 +1,5 @@
-//! Tests the cost of polling the provider's events, and that polling continues across restarts.
+//! Tests how many calls it takes to poll the payment provider's events, and that polling continues across
+//! restarts.
 
 use std::future::ready;
 use std::sync::{Arc, Mutex};
@@ -14,7 +15,7 @@ use serde_json::json;
 use crate::payments::client::TIMEOUT;
 use crate::payments::shop::{ChangeDetection, PaidOrder, TestShop, assert_response, serve_on_free_port};
 
-/// Number of list-events calls in one poll: one for each provider account.
+/// Number of list-events calls in one poll: one for each of the test cluster's four provider accounts.
 const CALLS_PER_POLL: usize = 4;
 
 /// A call from a node to the provider.
@@ -36,12 +37,12 @@ impl ProviderCall {
     }
 }
 
-/// The calls that went through an outbound proxy in front of the simulator.
+/// The nodes' calls to the simulated provider, as recorded by a proxy in front of it.
 #[derive(Clone, Default)]
 struct CallLog(Arc<Mutex<Vec<ProviderCall>>>);
 
 impl CallLog {
-    /// Starts the proxy, and a shop without webhooks that uses it.
+    /// Starts the proxy and a cluster that sends its provider calls through it. The cluster gets no webhooks.
     async fn start_shop() -> (CallLog, TestShop) {
         let log = CallLog::default();
         let (calls, client) = (log.clone(), cluster::http_client_builder().build().expect("a client"));
@@ -110,7 +111,8 @@ async fn new_leader_continues_from_cursor() {
     assert!(first_period > Some(Duration::from_secs(29 * 86_400)), "{first_period:?}");
     let order = shop.buy("shoe", 1).await;
     refund_in_dashboard(&shop, &order, 100).await;
-    // The cursor is committed at the end of the poll that found the refund.
+    // The polling cursor (the position in the provider's event list) is committed at the end of the poll that
+    // found the refund.
     log.collect_calls_during_polls(2).await;
 
     let leader = shop.cluster.leader_among(0, &NODES).await;
@@ -138,13 +140,13 @@ async fn order_is_updated_after_its_reservation_is_purged() {
     shop.cluster.kill(&[1]);
     shop.cluster.install_clock(1).set_offset_ms(3 * 86_400_000);
     shop.cluster.start_all().await;
-    // An idle shard purges old records with its next write.
+    // An idle shard purges the old reservation only on its next write, so make a write.
     assert_response(&shop.put_product("shoe", json!({ "name": "Shoe" })).await, 200, json!({}));
     let reservation = format!("/v1/reservations/{}", order.intent.reservation);
     shop.wait_for(&reservation, json!({ "code": "not_found" })).await;
 
     // The provider's clock is now three days behind the node's. Only the first poll after a start looks back
-    // far enough to find the provider's new events.
+    // far enough to find the provider's new events, so restart the node.
     shop.cluster.kill(&[1]);
     shop.provider_api.refund(&order.intent, Some(500)).await.assert_ok();
     let dispute = shop.provider_api.open_dispute(&order.intent).await.assert_ok();

@@ -14,7 +14,8 @@ const STOCK: u64 = 20;
 const BUYERS: usize = 12;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Every second authorization expires after one second, and its capture is delayed by three.
+/// Faults for the payment simulator. For every other order, the card authorization expires after one second,
+/// and the capture is delayed by three seconds.
 const FAULT_SCRIPT: &str = r#"
     [[fault]]
     kind = "hold_ends"
@@ -56,7 +57,7 @@ async fn expired_authorization_cancels_order() {
     sampler.stop_and_check().await;
 }
 
-/// Waits until a node has `captured` confirmed orders, and has cancelled and restocked the rest.
+/// Waits until `node` reports `captured` confirmed orders, and has cancelled and restocked the other orders.
 async fn wait_for_orders(cluster: &Cluster, node: u64, ledger: &[LedgerIntent], captured: usize) {
     wait_until("the node's orders and stock match the ledger", TIMEOUT, || async move {
         let orders = list_orders(&cluster.api, node, PRODUCT).await.unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Tests provider payments with clusters of real processes and the provider simulator.
+//! Tests card payments end to end, with clusters of real server processes and a Stripe simulator.
 
 mod cards;
 mod client;

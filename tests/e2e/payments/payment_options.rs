@@ -1,4 +1,4 @@
-//! Tests that the optional fields of a payment request reach the provider.
+//! Tests that the optional fields of a payment request reach the payment provider.
 
 use cluster::{ApiRequest, TestCard};
 use serde_json::{Value, json};
@@ -70,8 +70,8 @@ async fn confirmation_token_passes_challenge(shop: &TestShop, account: &Account)
     assert_eq!(hold.wait_for_capture().await.intent.captured, 1_000);
 }
 
-/// Pays with a saved card whose customer belongs to provider account `number`. The buyer is assigned to a
-/// different account.
+/// Pays with a card that is saved in provider account `number`. The buyer's payments normally go to a
+/// different account, so the request must name this one.
 async fn saved_card_pays_on_its_account(shop: &TestShop, number: u16) {
     let key = Account::numbered(number).secret_key;
     let customer =

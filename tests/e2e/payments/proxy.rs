@@ -1,4 +1,5 @@
-//! With `outbound.proxy`, provider calls and webhooks go through the proxy, unless they are to a loopback address.
+//! Tests the `outbound.proxy` setting. Calls to the payment provider and outgoing webhooks must go through
+//! the proxy, unless their destination is a loopback address.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -11,7 +12,8 @@ use tokio::sync::watch;
 
 use crate::payments::shop::serve_on_free_port;
 
-/// Completes one purchase with webhooks to `shop_host`. Returns the hosts that the proxy was asked for.
+/// Completes one purchase on a cluster that sends its webhooks to `shop_host`. Returns the destination hosts
+/// of the requests that the proxy received.
 async fn proxied_hosts(shop_host: &str) -> Vec<String> {
     let hosts = Arc::<Mutex<Vec<String>>>::default();
     let (seen, client) = (Arc::clone(&hosts), cluster::http_client_builder().build().expect("a client"));

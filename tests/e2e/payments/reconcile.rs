@@ -1,4 +1,5 @@
-//! Tests `flashsale reconcile`, which must report only changes made at the provider without the cluster.
+//! Tests `flashsale reconcile`, which compares the orders with the payment provider's records. It must report
+//! a difference only if someone made a change directly at the provider.
 
 use std::time::{Duration, SystemTime};
 
@@ -16,7 +17,8 @@ async fn reconcile(cluster: &Cluster, flags: &str) -> CliOutput {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reports_changes_made_directly_at_provider() {
-    // Without these events, the cluster does not learn of a dashboard refund until its next poll.
+    // Drop these webhook events, so that the cluster does not learn of a refund made directly at the provider
+    // until it next polls the provider.
     let faults = ["refund.*", "charge.*"]
         .map(|event| format!("[[fault]]\nkind = \"webhook_drop\"\nevent = \"{event}\"\n"));
     let CardPaymentFixture { cluster, provider, checkout, .. } =
@@ -119,7 +121,7 @@ async fn inflight_payment_is_not_a_difference() {
     );
     assert_eq!(in_flight.status, 0);
 
-    // The next leader repeats the call, and gets the response without the delay.
+    // Restart the leader. The next leader repeats the delayed `confirm` call, which now returns at once.
     let leader = cluster.leader_of(PRODUCT).await;
     cluster.kill(&[leader]);
     cluster.start_and_wait(&[leader]).await;
@@ -167,8 +169,9 @@ async fn setup_errors_have_distinct_exit_statuses() {
         .assert_fails(2, "has no [payment] section");
 }
 
-/// Makes a refund, an authorization and a charge for a cancelled reservation, and an unrelated charge, all
-/// directly at the provider. Returns the expected differences, sorted by kind.
+/// Makes four changes directly at the provider: a refund of `order`, an authorization and a charge that both
+/// name the `cancelled` reservation, and an unrelated charge. Returns the differences that `reconcile` must
+/// report, sorted by kind.
 async fn tamper_at_provider(
     cluster: &Cluster,
     order: &Order,

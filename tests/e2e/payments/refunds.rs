@@ -12,7 +12,8 @@ use serde_json::{Value, json};
 const STOCK: u64 = 10;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The third order's refund succeeds and is then returned by the bank. The fourth order's is pending at first.
+/// Faults for the payment simulator. The third order's refund first succeeds and then fails, as if the
+/// buyer's bank had rejected it. The fourth order's refund is pending at first.
 const REFUND_FAULTS: &str = r#"
     [[fault]]
     kind = "refund_fails"
@@ -94,8 +95,9 @@ fn order_of(record: &AttemptRecord) -> String {
     }
 }
 
-/// Checks that the ledger, orders and stock agree on every node. Three units were restocked, and two of them
-/// refunded. The bank returned the third refund, which must be an open alarm.
+/// Checks on every node that the orders and the stock agree with the provider's payment intents (`ledger`).
+/// Three of the five orders were refunded with restocking, so two units stay sold. The refund of
+/// `returned_order_id` failed afterwards, so the audit must list it as an open alarm.
 async fn check_consistency(cluster: &Cluster, ledger: &[LedgerIntent], returned_order_id: &str) {
     let mut violations = charged_once::violations(ledger);
     for node in NODES {

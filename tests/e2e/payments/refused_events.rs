@@ -1,5 +1,5 @@
-//! Tests provider events that are forged, oversized or about unknown payments. Each gets the right status and
-//! changes nothing.
+//! Tests payment provider webhooks that are forged, oversized or about unknown payments. Each must get the
+//! expected HTTP status and change nothing.
 
 use std::time::Duration;
 
@@ -71,7 +71,7 @@ async fn unknown_and_invalid_events_change_nothing() {
     provider.wait_until_settled().await;
 }
 
-/// Returns the webhook signing secret of the first account, whose events go to node 1.
+/// Returns the webhook signing secret of the first simulated Stripe account. Its events go to node 1.
 fn webhook_secret(provider: &ProviderSimulator) -> &str {
     provider.webhook_secret(&simulator::Account::numbered(1).id)
 }

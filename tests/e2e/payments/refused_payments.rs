@@ -1,5 +1,5 @@
-//! Tests payments that the cluster or the provider refuses. Each returns its error code and has no other
-//! effect.
+//! Tests payments that the cluster or the payment provider refuses. Each refused payment must return its
+//! error code and have no other effect.
 
 use cluster::{
     ApiRequest, CardPaymentFixture, NODES, PRODUCT, Product, ProviderSimulator, TestCard, wait_until,
@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 
 use crate::payments::client::{ShopClient, TIMEOUT, assert_refused};
 
-/// The provider refuses the first payment as too small after currency conversion, the second for an unsupported
-/// currency, and the confirmation of the third.
+/// Makes the provider refuse three payments. The first is too small after currency conversion, the second has
+/// an unsupported currency, and the third fails at confirmation.
 const REFUSAL_FAULTS: &str = r#"
     [[fault]]
     kind = "refuse"
@@ -96,7 +96,8 @@ fn request_failed_error() -> Value {
     json!({ "code": "payment_request_failed", "decline_code": null })
 }
 
-/// Starts try `number` of Alice's payment, checks that it fails and keeps the hold, and returns its error.
+/// Starts Alice's payment attempt `number` for the reservation `held`. Checks that the attempt fails and that
+/// the reservation stays held, and returns the payment's error.
 async fn pay_expecting_failure(client: &ShopClient<'_>, held: &str, number: u8, card: &str) -> Value {
     let started = client.pay("alice", held, &format!("card-{number}"), card).await;
     assert_eq!((started.status, started.str_field("status")), (202, "paying"), "{started:?}");
@@ -179,7 +180,8 @@ async fn only_one_of_two_concurrent_payments_starts() {
     assert_eq!(charge_counts(&provider), [1]);
 }
 
-/// Waits until a reservation's order is captured. Until then, its state still changes in the background.
+/// Waits until the payment of a reservation's order is captured. Until then, the order changes in the
+/// background.
 async fn wait_for_capture(client: &ShopClient<'_>, buyer: &str, reservation: &str) {
     let order = client.get_reservation(buyer, reservation).await["order_id"]
         .as_str()
@@ -192,7 +194,7 @@ async fn wait_for_capture(client: &ShopClient<'_>, buyer: &str, reservation: &st
     .await;
 }
 
-/// Returns the number of charge attempts for each intent.
+/// Returns the number of charge attempts for each payment intent.
 fn charge_counts(provider: &ProviderSimulator) -> Vec<usize> {
     provider.ledger().iter().map(|intent| intent.charge_count).collect()
 }

@@ -1,4 +1,4 @@
-//! Tests that a product is refused if its price is outside the range that the provider can charge.
+//! Tests that a product is refused if its price is outside the range that the payment provider can charge.
 
 use cluster::{ApiRequest, ApiResponse, CardPaymentFixture, Cluster, ProviderApi, TestCard};
 use engine::AmountLimits;
@@ -7,8 +7,8 @@ use serde_json::json;
 
 use crate::payments::client::{ShopClient, assert_refused};
 
-/// Currencies that cover each kind of amount rule: with and without a minimum, in multiples of 10 or 100, and
-/// with a twelve-digit maximum.
+/// Currencies that cover each kind of limit on amounts: a minimum, no minimum, a step of 10 or 100, and a
+/// twelve-digit maximum.
 const CURRENCIES: [&str; 10] = ["usd", "gbp", "huf", "thb", "czk", "jpy", "krw", "kwd", "isk", "idr"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -21,7 +21,7 @@ async fn price_limits_match_provider() {
             payment::amount_limits(currency.parse().expect("valid currency code"))
                 .expect("currency is supported");
         let highest = (max / step * step).min(engine::limits::UNIT_PRICE_MAX);
-        // Rotate through the accounts to stay below their rate limits.
+        // Rotate through the simulated provider's four accounts to stay below their rate limits.
         let key =
             simulator::Account::numbered(u16::try_from(number % 4 + 1).expect("account number fits in u16"))
                 .secret_key;

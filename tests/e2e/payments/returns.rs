@@ -1,4 +1,4 @@
-//! Tests returns, which restock units without moving money.
+//! Tests product returns. A return puts units of an order back on sale without refunding any money.
 
 use cluster::TestCard;
 use serde_json::json;
@@ -64,7 +64,8 @@ async fn refund_restocks_remainder(shop: &TestShop) {
     shop.assert_units("remainder", 0, 0).await;
 }
 
-/// The refund is pending for five seconds, and restocks only what the buyer still has when it succeeds.
+/// The buyer returns two of three units while a refund is pending for five seconds. When the refund succeeds,
+/// it must restock only the remaining unit.
 async fn return_during_pending_refund(shop: &TestShop) {
     let hold = shop.create_product_and_hold("pending", json!({}), 3).await;
     hold.pay_with(TestCard::REFUND_PENDS).await;

@@ -1,4 +1,5 @@
-//! A cluster that several scenarios share. Each scenario has its own product, so they can run concurrently.
+//! A test cluster with a simulated payment provider. Several scenarios share the cluster. Each scenario has
+//! its own product, so they can run concurrently.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -68,8 +69,8 @@ impl TestShop {
         TestShop::start_with(ClusterSettings::with_provider(), detection, faults).await
     }
 
-    /// Starts a shop. The simulator's fault script is `faults`, followed by the webhook faults for
-    /// `detection`.
+    /// Starts the cluster and the provider simulator. The simulator's fault script is `faults`, followed by
+    /// the webhook faults for `detection`.
     pub(crate) async fn start_with(
         settings: ClusterSettings,
         detection: ChangeDetection,
@@ -171,7 +172,8 @@ impl TestShop {
         self.wait_for(&format!("/v1/products/{product}/stock"), expected).await;
     }
 
-    /// Returns all events that the feed lists with `filter`, which is empty or starts with `&`.
+    /// Returns all events from `GET /v1/events`. `filter` is empty or has query parameters that start with
+    /// `&`.
     pub(crate) async fn events(&self, filter: &str) -> Vec<Value> {
         wait_until_caught_up(&self.cluster).await;
         let (mut events, mut after) = (Vec::new(), String::new());
@@ -185,7 +187,8 @@ impl TestShop {
         }
     }
 
-    /// Checks that the orders match the provider's ledger, and that the audit and `reconcile` find nothing.
+    /// Checks that the orders match the provider's payment records, and that `GET /v1/audit` and
+    /// `flashsale reconcile` find no violations.
     pub(crate) async fn check_consistency(&self) {
         let members = self.cluster.api.client.members();
         wait_until_empty("the orders match the ledger", TIMEOUT, || async {
@@ -203,7 +206,7 @@ impl TestShop {
         self.cluster.run_cli(&members, "reconcile --config cluster.toml").await.assert_success();
     }
 
-    /// Returns the kinds of the open payment alarms.
+    /// Returns the kinds of the open payment alarms, which mark payments that need an operator's attention.
     pub(crate) async fn alarms(&self) -> Vec<Value> {
         wait_until_caught_up(&self.cluster).await;
         let audit = self.get("/v1/audit").await;
@@ -217,7 +220,7 @@ impl Hold<'_> {
         format!("/v1/reservations/{}", self.id)
     }
 
-    /// Returns the reservation as its buyer sees it, without the stream URL, which differs on every read.
+    /// Returns the reservation as its buyer sees it, without `stream_url`, which differs on every read.
     pub(crate) async fn read_as_buyer(&self) -> Value {
         let mut view = ShopClient { cluster: &self.shop.cluster }.get_reservation(BUYER, &self.id).await;
         view["stream_url"].take();

@@ -1,5 +1,5 @@
-//! Tests 3-D Secure without a `return_url`. Stripe.js runs the challenge inside the shop's page, using the
-//! reservation's client secret and the publishable key.
+//! Tests 3-D Secure without a `return_url`. Stripe.js runs the challenge inside the merchant's page, using
+//! the publishable key and the client secret that the reservation's payment shows.
 
 use std::time::Duration;
 
@@ -48,7 +48,7 @@ async fn stripe_js_completes_authentication_in_page() {
     );
 }
 
-/// Imitates `stripe.handleNextAction({ clientSecret })`, using only data available to the shop's page.
+/// Imitates `stripe.handleNextAction({ clientSecret })`, using only data available to the merchant's page.
 async fn handle_next_action(cluster: &Cluster, browser: &ProviderApi, secret: &str) {
     let config = send(cluster, Method::GET, "/v1/payment-config", None).await;
     let key = config.str_field("publishable_key");
@@ -62,7 +62,8 @@ async fn handle_next_action(cluster: &Cluster, browser: &ProviderApi, secret: &s
         .assert_ok();
 }
 
-/// Checks that admins see the action's type on every node, but not the data needed to complete it.
+/// Checks on every node that admins see the type of the payment's `next_action`, but not the data needed to
+/// complete that action.
 async fn check_secret_hidden(cluster: &Cluster, path: &str, secret: &str) {
     for node in NODES {
         for path in [path, "/v1/reservations", &format!("/v1/products/{PRODUCT}/reservations")] {

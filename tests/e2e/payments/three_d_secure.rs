@@ -1,4 +1,5 @@
-//! Tests 3-D Secure challenges that are abandoned, or passed just before the deadline, without webhooks.
+//! Tests 3-D Secure challenges that a buyer abandons, or passes just before the payment deadline. All of the
+//! payment provider's webhooks are lost in these tests.
 
 use std::time::{Duration, SystemTime};
 
@@ -9,8 +10,9 @@ use simulator::IntentStatus;
 
 use crate::payments::shop::{BUYER, ChangeDetection, Hold, TestShop, assert_contains, assert_response};
 
-/// The time that a buyer has to authorize a payment. By its end, the regular polls of a payment intent are at
-/// least four seconds apart, so they can miss a challenge that is passed just before the deadline.
+/// The time that a buyer has to authorize a payment. The cluster polls the payment intent at growing
+/// intervals, which reach at least four seconds by the deadline. These polls can therefore miss a challenge
+/// that is passed just before the deadline.
 const PAYMENT_WINDOW: &str = "9s";
 const TIME_BEFORE_DEADLINE: Duration = Duration::from_secs(2);
 const LATE_BUYERS: usize = 12;

@@ -1,4 +1,5 @@
-//! A gateway (a node without replicas) serves stock, streams, statistics, queues and draws (lotteries).
+//! Tests that a gateway (a node without replicas) serves reads of stock, event streams, statistics, waiting
+//! queues and lottery draws.
 
 use std::time::{Duration, SystemTime};
 
@@ -24,8 +25,8 @@ fn set_mode_request(group: &str, body: Value) -> ApiRequest {
     ApiRequest::new(Method::PUT, format!("/v1/groups/{group}/access")).with_admin_token().body(body)
 }
 
-/// Creates a draw that closes at once. The test has no source for the public random value (beacon) that picks
-/// the winners, so the draw stays in the `committed` phase, with its entries fixed and no result.
+/// Creates a lottery draw that closes at once. The test has no source for the public random value that picks
+/// the winners, so the draw keeps its final list of entries but never gets a result.
 async fn start_draw(cluster: &Cluster) {
     cluster.api.put_product(&Product::new("cap", 1)).await;
     wait_until("the draw is created before it closes", TIMEOUT, async || {
@@ -76,7 +77,7 @@ async fn gateway_serves_cached_reads() {
         let (buyer, other) = (format!("buyer-{node}"), node % 3 + 1);
         let held = api.call(other, &ReserveAttempt::new("shoe", &buyer, "key").request()).await;
         stock.wait_for("held", 1).await;
-        // The stream URL contains a ticket that another node signed, and the gateway must accept it.
+        // The stream URL contains an access token that another node signed, and the gateway must accept it.
         let mut reservation = EventStream::open(address, held.str_field("stream_url"), "").await;
         reservation.wait_for("status", "held").await;
         assert!(api.call(other, &confirm_request(held.str_field("id"), &buyer)).await.is_success());
@@ -85,7 +86,8 @@ async fn gateway_serves_cached_reads() {
         cluster.start_and_wait(&[node]).await;
     }
 
-    // A gateway is ready only once it has every product.
+    // A restarted gateway reports ready only once it has cached every product, so its first statistics must
+    // be complete.
     cluster.kill(&[GATEWAY]);
     cluster.start_node(GATEWAY);
     wait_until("the gateway is ready", TIMEOUT, async || api.is_ready(GATEWAY).await).await;

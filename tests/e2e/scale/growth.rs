@@ -1,4 +1,4 @@
-//! Adds and removes nodes of a running cluster.
+//! Tests adding nodes to a running cluster and removing nodes from it.
 
 use std::collections::BTreeSet;
 use std::future::ready;
@@ -97,8 +97,8 @@ async fn one_node_grows_to_three_and_six_during_a_sale() {
     load.stop_and_check(&cluster).await;
 }
 
-/// Waits until exactly the voters of each shard have its archive and journal files, and then checks that
-/// every node serves `orders` and `events`.
+/// Waits until each shard's archive (old orders) and journal (events) files exist on its voters and on no
+/// other node. Also checks that every node serves `orders` and `events`.
 async fn assert_archive_and_journal(sale: &BackdatedSale, orders: &[Value], events: &[Value]) {
     let cluster = &sale.cluster;
     let voters = cluster.voters_by_shard().await;
@@ -164,7 +164,7 @@ async fn change_resumes_after_a_crash_and_a_lost_new_node_is_removed() {
     cluster.start_and_wait(&NODES).await;
     load.wait_for_grants(20).await;
 
-    // The change cannot finish without node 4.
+    // The cluster cannot finish adding node 4 while that node is down.
     wait_until("node 1 knows the change", TIMEOUT, async || {
         !cluster_status(&cluster, 1).await["change"].is_null()
     })
@@ -188,7 +188,7 @@ async fn change_resumes_after_a_crash_and_a_lost_new_node_is_removed() {
     cluster.kill(&[5]);
     cluster.remove_node(5).await;
 
-    // Node 6 can be added while node 3 is lost, but no shard may have both as voters.
+    // Node 6 can be added while node 3 is down, but no shard may have both as voters.
     cluster.kill(&[3]);
     cluster.api.client.set_members([1, 2, 4]);
     cluster.start_joining(&[6], NodeRole::Storage).await;
@@ -206,8 +206,8 @@ async fn unsafe_changes_are_refused() {
     let mut cluster =
         Cluster::start(ClusterSettings { nodes: 4, spare_nodes: &[5, 6], ..ClusterSettings::light_load() })
             .await;
-    // A new cluster reports ready before it activates the newest state machine version (rules), and refuses
-    // every membership change until then.
+    // A new cluster reports ready before it activates the newest state machine version, and refuses every
+    // membership change until then. The `flashsale_rules` metric reports the active version.
     let active_state_machine_version =
         async || cluster.api.metric_sum(1, "flashsale_rules", "shard=\"0\"").await;
     let newest_state_machine = Some(u64::from(engine::MAX_STATE_MACHINE_VERSION));

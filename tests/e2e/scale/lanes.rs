@@ -1,6 +1,5 @@
-//! One product whose stock is split into lanes, one per shard. Each buyer reserves from one fixed lane, the
-//! home lane. The product's coordinator, which runs on the leader of lane 0's shard, moves units between
-//! lanes.
+//! Tests a product whose stock is split into lanes, one per shard. A coordinator task moves units between the
+//! lanes. It runs on the leader of the shard that holds lane 0.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -43,7 +42,7 @@ async fn lanes_sell_exactly_the_stock_when_the_coordinator_is_killed() {
     let mut cluster = Cluster::start(ClusterSettings::default()).await;
     create_product_with_lanes(&cluster, STOCK as u64, 1).await;
     let (api, leader, selling) = (cluster.api.clone(), cluster.leader_of("shoe").await, Notify::new());
-    // Each buyer tries once through every node, with different keys.
+    // Each buyer sends one reservation request to every node, each with a different idempotency key.
     let buy = async |(node, client): (u64, u64)| {
         let mut results = Vec::new();
         for number in 0..60 {
@@ -82,7 +81,7 @@ async fn lanes_sell_exactly_the_stock_when_the_coordinator_is_killed() {
     }
 }
 
-/// The home lanes of `alice`, `dora` and `bob` are 0, 1 and 2.
+/// Each buyer always reserves from the same lane: `alice` from lane 0, `dora` from 1 and `bob` from 2.
 #[tokio::test]
 async fn any_buyer_can_take_all_units_and_edits_reach_every_lane() {
     let cluster = Cluster::start(ClusterSettings::default()).await;

@@ -1,5 +1,5 @@
-//! Backups that are taken while units move between lanes. A lane is one shard's share of a product's stock,
-//! and each buyer reserves from one fixed lane, the home lane.
+//! Tests backups that are taken while units move between stock lanes. A lane is one shard's share of a
+//! product's stock.
 
 use std::cell::Cell;
 
@@ -11,12 +11,14 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 const STOCK: u32 = 30;
-/// Units per hold. This is more than half of the stock, so that each hold needs a transfer between lanes.
+/// Units per reservation. This is more than half of the stock, so that each reservation needs a transfer
+/// between lanes.
 const QUANTITY: u32 = 20;
-/// Buyers whose home lanes are 0, 1 and 2.
+/// Each buyer always reserves from the same lane. These buyers use lanes 0, 1 and 2.
 const BUYERS: [&str; 3] = ["alice", "dora", "bob"];
 
-/// Checks that the audit passes and shows `shoe` once, with its whole stock.
+/// Checks that `GET /v1/audit` finds no violation and lists the test's only product once, with its whole
+/// stock.
 async fn check_audit(api: &Api, node: u64) {
     let audit = api.call(node, &ApiRequest::get("/v1/audit").with_admin_token()).await.body;
     assert_no_violations(&clean_audit::violations(node, &audit));
@@ -75,7 +77,8 @@ async fn backup_during_transfers_restores_every_unit_once() {
     };
     let back_up = async {
         for out in ["early", "late"] {
-            // Wait for two more holds per buyer, so that lane 0 has sent units since the previous backup.
+            // Wait for two more reservations per buyer, so that lane 0 has sent units to the other lanes
+            // since the previous backup.
             let target = *holds.borrow() + 2 * BUYERS.len();
             drop(holds.subscribe().wait_for(|&count| count >= target).await);
             cluster.run_cli(&[2], &format!("backup --out {out}")).await.assert_success();

@@ -1,5 +1,5 @@
-//! Tests of replica placement, of adding and removing nodes, and of lanes (a product's stock split over
-//! shards).
+//! Tests of replica placement, of adding and removing nodes, and of splitting a product's stock into lanes
+//! (one share per shard).
 
 mod cached_reads;
 mod growth;

@@ -1,4 +1,4 @@
-//! Clusters in which nodes hold only some of the shards, or none.
+//! Tests clusters in which a node stores only some of the shards, or none of them.
 
 use std::collections::BTreeSet;
 use std::future::ready;
@@ -12,7 +12,7 @@ use cluster::{
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Waits until `node` itself grants a reservation. A node may reject a request that predates an election.
+/// Retries until `node` grants a reservation, because a request can fail while a leader is being elected.
 async fn reserve_at(cluster: &Cluster, node: u64, product: &str, buyer: &str) {
     let request = ReserveAttempt::new(product, buyer, buyer).request();
     let is_granted = || async { cluster.api.try_fetch_json(node, &request).await.is_some() };
@@ -69,8 +69,8 @@ async fn gateway_uses_stored_peers_and_is_ready_only_as_a_member() {
     let stored = cluster.data_dir(4).join("directory");
     wait_until("the gateway has stored its peers", TIMEOUT, || ready(stored.exists())).await;
     cluster.kill(&[4]);
-    // The only storage node that this configuration lists, node 9, does not run. The gateway must use the
-    // peers that it has stored.
+    // The gateway's new configuration lists only one storage node, node 9, which does not exist. The gateway
+    // must therefore use the peer addresses that it saved on disk.
     let outdated = cluster.file_path("outdated.toml");
     std::fs::write(&outdated, settings.to_toml_with_nodes(cluster.ports, &[4, 9])).expect("write file");
     cluster.start_node_with_config(4, &outdated);

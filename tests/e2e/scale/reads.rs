@@ -1,4 +1,5 @@
-//! Lists, events, archived orders, erasure, audits and delivery status on nodes that lack some or all shards.
+//! Tests that a node can serve data from shards of which it has no replica. Covers lists, events, archived
+//! orders, buyer erasure, audits and webhook delivery status.
 
 use std::future::IntoFuture;
 
@@ -14,7 +15,7 @@ use crate::archive::backdated_sale::{BackdatedSale, TIMEOUT, id_of};
 const GATEWAY: u64 = 4;
 const BUYERS: [&str; 3] = ["alice", "dora", "bob"];
 
-/// Starts a webhook receiver that accepts nothing, and returns its URL.
+/// Starts a webhook receiver that answers every request with 503, and returns its URL.
 async fn start_failing_webhook() -> String {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let url = format!("http://{}/", listener.local_addr().expect("an address"));
@@ -23,7 +24,8 @@ async fn start_failing_webhook() -> String {
     url
 }
 
-/// Archives `shoe`, restarts the storage nodes two days later, and starts the gateway.
+/// Archives the product `shoe`, and waits until its orders are in archive files. Only old orders are
+/// archived, so this restarts the cluster with the clocks two days later. It also starts the gateway node.
 async fn archive_shoes(sale: &mut BackdatedSale, archived_orders: u64) {
     sale.send_expecting_success(
         &ApiRequest::post("/v1/products/shoe/archive").with_admin_token().idempotency_key("archive"),
@@ -55,8 +57,8 @@ fn sorted<'a>(ids: impl IntoIterator<Item = &'a String>) -> Vec<String> {
     ids
 }
 
-/// Each storage node holds one shard, and each shard has a lane (a share of the stock) of `shoe`. The three
-/// buyers reserve from three different lanes.
+/// Each storage node holds one shard. The stock of the product `shoe` is split into three lanes, one per
+/// shard. Each of the three buyers reserves from a different lane.
 #[tokio::test]
 async fn any_node_reads_every_shard() {
     let webhook_url = Some(start_failing_webhook().await);

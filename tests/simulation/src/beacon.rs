@@ -1,6 +1,6 @@
-//! The simulated randomness beacon and its relay. The beacon publishes a random signature in numbered rounds,
-//! and one round's signature decides a draw (lottery). Nodes fetch signatures from the relay, which can be
-//! late or absent, and can stall or forge responses.
+//! A simulated randomness beacon and its relay server. The beacon publishes a random signature in numbered
+//! rounds, and one round's signature decides a lottery draw. Nodes fetch signatures from the relay. The relay
+//! can receive a signature late or never, and can stall or forge responses.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -21,8 +21,8 @@ const STALL_MS: u64 = 5_000;
 
 pub(crate) struct SimBeacon {
     pub(crate) signer: LocalBeacon,
-    /// The delay between a round's due time and the relay having its signature. `None` means that the relay
-    /// never has it, so an operator must submit the signature.
+    /// How long after a round is due the relay receives its signature. `None` means that the relay never
+    /// receives it, so an operator must submit the signature.
     pub(crate) relay_delay_ms: Option<u64>,
     state: Mutex<RelayState>,
 }
@@ -33,7 +33,7 @@ struct RelayState {
     /// The number of responses that may still be stalled or forged. It is limited so that every draw can
     /// finish.
     faults_left: u64,
-    /// The number of forged responses since the last step.
+    /// The number of forged responses that [`SimBeacon::step`] has not yet recorded.
     forged_count: u64,
 }
 
@@ -59,7 +59,7 @@ impl SimBeacon {
         BeaconRound { chain_hash: chain.hash, round, due_at: UnixMillis(chain.due_at_ms(round)) }
     }
 
-    /// Advances time to `wall_ms`.
+    /// Advances time to `wall_ms`, and counts the new forged responses in `timeline`.
     pub(crate) fn step(&self, wall_ms: u64, timeline: &RunTimeline) {
         let mut state = self.state();
         state.wall_ms = wall_ms;
@@ -68,7 +68,7 @@ impl SimBeacon {
         }
     }
 
-    /// Returns the response to a request for `round`, and its delay.
+    /// Returns the response to a request for `round`, and the response's delay in milliseconds.
     fn respond(&self, round: u64) -> (Result<Signature, String>, u64) {
         let mut state = self.state();
         let (due_at, latency_ms) = (self.signer.chain().due_at_ms(round), state.rng.in_range(5..=300));

@@ -1,4 +1,4 @@
-//! Runs many seeds in parallel, each in its own process.
+//! Runs a campaign: the simulation for many seeds in parallel, each seed in its own process.
 
 use std::collections::BTreeMap;
 use std::process::{Command, ExitCode};
@@ -37,13 +37,13 @@ pub(crate) struct CampaignArgs {
     options: RunOptions,
 }
 
-/// Options of both subcommands. A campaign passes them on to the replay of each seed.
+/// Options of the `run` and `replay` subcommands. `run` passes them on to the `replay` process of each seed.
 #[derive(Args)]
 pub(crate) struct RunOptions {
     /// Number of nodes that hold each shard at the start: 1, 3, 5 or 7
     #[arg(long, default_value_t = DEFAULT_NODES, value_parser = parse_nodes)]
     pub(crate) nodes: u64,
-    /// Give every seed this kind of run
+    /// Use this kind of run for every seed, instead of the kind that the seed selects
     #[arg(long)]
     pub(crate) focus: Option<RunFocus>,
     /// Inject a bug that the checks should detect
@@ -71,9 +71,10 @@ struct CampaignSummary {
     /// Real time that the campaign took.
     seconds: u64,
     counts: BTreeMap<String, u64>,
-    /// The first violation of each failing seed.
+    /// The first invariant violation of each failing seed.
     violations: BTreeMap<u64, String>,
-    /// Names of the counters for required situations that occurred too rarely in the runs.
+    /// Names of the counters that stayed too low. Each counts a situation that the runs are required to
+    /// cover.
     missing: Vec<&'static str>,
 }
 
@@ -134,7 +135,7 @@ fn replay_arguments(options: &RunOptions, seed: u64) -> Vec<String> {
     arguments
 }
 
-/// Runs one seed in a child process. The error says why there is no report.
+/// Runs one seed in a child process. Returns the run's report, or the reason why the process printed none.
 fn run_seed(options: &RunOptions, seed: u64) -> Result<RunReport, String> {
     let program = std::env::current_exe().map_err(|error| error.to_string())?;
     let output = Command::new(program).args(replay_arguments(options, seed)).arg("--json").output();

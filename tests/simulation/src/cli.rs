@@ -1,4 +1,4 @@
-//! Command-line interface.
+//! The command-line interface of the cluster simulation.
 
 use std::process::ExitCode;
 
@@ -21,8 +21,8 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum CliCommand {
-    /// Run many seeds in parallel and print a summary. Exits with status 1 if any run has a violation, or if the
-    /// runs miss a required situation.
+    /// Run many seeds in parallel and print a summary. Exits with status 1 if any run violates an invariant,
+    /// or if a situation that the runs must cover occurred too rarely.
     Run(CampaignArgs),
     /// Run one seed. The same seed and build always produce the same run.
     Replay(ReplayArgs),
@@ -69,8 +69,8 @@ fn replay(args: &ReplayArgs) -> ExitCode {
 
 /// Runs the simulation for `seed` in a new thread.
 ///
-/// Hash map seeds come from thread-local state that changes with every map created. A new thread keeps the
-/// maps made by argument parsing and log setup from changing the run.
+/// The seeds of hash maps come from thread-local state that changes with every map created. Argument parsing
+/// and log setup also create maps, so on the main thread they would affect the simulation.
 fn simulate(seed: u64, &RunOptions { nodes, focus, .. }: &RunOptions, is_verbose: bool) -> RunReport {
     entropy::init(seed);
     let run = move || simulation::run(seed, nodes, focus, is_verbose);

@@ -10,7 +10,7 @@ pub(crate) const EPOCH_MS: u64 = 1_767_225_600_000;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SimClock {
     now_ms: Rc<Cell<u64>>,
-    /// The time added by [`SimClock::skip_wall_time`]. It advances the wall-clock time but not the virtual time.
+    /// The time added by [`SimClock::skip_wall_time`]. It counts towards `wall_ms` but not `now_ms`.
     skipped_ms: Rc<Cell<u64>>,
 }
 
@@ -23,12 +23,12 @@ impl SimClock {
         self.now_ms.set(self.now_ms.get() + 1);
     }
 
-    /// Returns the true wall-clock time, in Unix milliseconds.
+    /// Returns the simulated wall-clock time in Unix milliseconds, without any node's clock skew.
     pub(crate) fn wall_ms(&self) -> u64 {
         EPOCH_MS + self.skipped_ms.get() + self.now_ms()
     }
 
-    /// Moves the wall-clock time forward. No node may be running.
+    /// Moves the wall-clock time forward. Call this only while all simulated nodes are stopped.
     pub(crate) fn skip_wall_time(&self, millis: u64) {
         self.skipped_ms.set(self.skipped_ms.get() + millis);
     }

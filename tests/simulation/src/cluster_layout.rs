@@ -1,5 +1,5 @@
-//! The operator's record of the cluster's nodes. Clients choose nodes from it, and the simulation starts and
-//! stops machines according to its `machine_requests`.
+//! The simulated operator's record of the cluster's nodes. Clients choose nodes from this record. The
+//! simulation starts and stops machines as `machine_requests` asks.
 
 use std::collections::BTreeSet;
 
@@ -10,9 +10,9 @@ pub(crate) struct ClusterLayout {
     /// Every gateway (a node without replicas), including gateways that are not yet or no longer in `nodes`.
     pub(crate) gateways: BTreeSet<u64>,
     pub(crate) replicas: u16,
-    /// The nodes that the operator has begun to remove or replace. No other node may be evicted.
+    /// The nodes that the operator has begun to remove or replace. The cluster must not expel any other node.
     pub(crate) leaving_nodes: BTreeSet<u64>,
-    /// Whether the operator is still making changes.
+    /// Whether the operator is still adding, removing or replacing nodes.
     pub(crate) is_changing: bool,
     /// Requests that the simulation has not carried out yet.
     pub(crate) machine_requests: Vec<MachineRequest>,
@@ -21,11 +21,11 @@ pub(crate) struct ClusterLayout {
 
 #[derive(Clone, Debug)]
 pub(crate) enum MachineRequest {
-    /// Starts an empty node whose configuration lists the nodes of this roster.
+    /// Starts a node without data. Its configuration lists the nodes of the given layout.
     Start(u64, Box<ClusterLayout>),
     /// Stops a node that has left the cluster.
     Stop(u64),
-    /// Cuts the power of a member permanently.
+    /// Cuts the power of a node permanently, while it is still a member of the cluster.
     FailPermanently(u64),
 }
 
@@ -41,7 +41,7 @@ impl ClusterLayout {
         self.nodes.iter().copied().filter(|node| !self.gateways.contains(node)).collect()
     }
 
-    /// Requests `count` empty nodes and returns their ids. Clients do not use them yet.
+    /// Requests `count` new nodes without data, and returns their ids. Clients do not use them yet.
     pub(crate) fn request_new_nodes(&mut self, count: u64, are_gateways: bool) -> Vec<u64> {
         let started = Vec::from_iter(self.last_id + 1..=self.last_id + count);
         self.last_id += count;

@@ -1,8 +1,8 @@
-//! Makes the seed the only source of entropy in this process.
+//! Makes the simulation's seed the only source of entropy in this process.
 //!
 //! Hash map seeds, tokio's `select!` order, ids and election timeouts all derive from the C library's
-//! `getrandom`. The standard library looks it up as a weak symbol so that programs can replace it, which this
-//! module does. Each run has its own process, so no state carries over between runs.
+//! `getrandom`. This module replaces that function, which is possible because the standard library looks it
+//! up as a weak symbol. Each simulation run has its own process, so no state carries over between runs.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -42,7 +42,8 @@ impl FaultStats {
         self.lock_counts().values().any(|counts| counts.effective > 0)
     }
 
-    /// Returns the report's counters, two for each fault name.
+    /// Returns two labelled counts for each fault name: how often it was injected, and how often it took
+    /// effect.
     pub(crate) fn counts(&self) -> Vec<(String, u64)> {
         let map = self.lock_counts();
         let counters = map.iter().flat_map(|(name, counts)| {

@@ -1,4 +1,5 @@
-//! The service that receives the cluster's events. It refuses batches, stalls, loses responses and goes down.
+//! Simulates an external service that receives the cluster's events. It injects faults: it refuses batches,
+//! stalls, loses responses and goes down.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -26,7 +27,7 @@ const DELIVERY_POLICY: DeliveryPolicy = DeliveryPolicy {
     verify_interval: Duration::from_secs(1),
 };
 
-/// The receiver's parameters in one run.
+/// The receiver's randomly chosen settings for one simulation run.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ReceiverPlan {
     /// Whether the receiver stores its own cursors (its position in each shard's events) and wants every
@@ -97,7 +98,7 @@ impl DeliveryOutcome {
     }
 }
 
-/// The simulated receiver. Clones share it.
+/// The simulated receiver. Clones share the same state.
 #[derive(Clone)]
 pub(crate) struct SimReceiver {
     plan: ReceiverPlan,
@@ -129,7 +130,7 @@ impl SimReceiver {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Enables or disables faults, and ends an outage.
+    /// Enables or disables fault injection. Either way, any current outage ends.
     pub(crate) fn set_faulty(&self, has_faults: bool) {
         let mut state = self.state();
         (state.has_faults, state.outage_ms) = (has_faults, 0);
@@ -181,7 +182,7 @@ impl SimReceiver {
     }
 }
 
-/// One process's connection to the receiver.
+/// The connection from one simulated node process to the receiver.
 struct SimDestination {
     receiver: SimReceiver,
     node: u64,

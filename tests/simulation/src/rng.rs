@@ -1,4 +1,4 @@
-//! Seeded random number generator. The same seed reproduces the same run.
+//! Seeded random number generator. The same seed reproduces the same simulation run.
 
 use std::cell::Cell;
 use std::ops::RangeInclusive;
@@ -15,8 +15,8 @@ impl SimRng {
         SimRng(Cell::new(seed))
     }
 
-    /// Derives a generator for `purpose`. Drawing from it does not advance this one. `purpose` is part of
-    /// the new seed, so renaming it changes every run.
+    /// Derives a generator for `purpose`. Using the new generator does not advance `self`. The text of
+    /// `purpose` is part of the new seed, so changing that text changes every run.
     pub(crate) fn fork(&self, purpose: &str) -> SimRng {
         let seed = purpose
             .bytes()

@@ -8,7 +8,7 @@ use tokio::time::{Instant, advance, sleep_until};
 
 /// A runtime that advances one millisecond per step.
 pub(crate) struct SteppedRuntime {
-    // Declared before `runtime` so that its tasks are dropped first.
+    // This field is declared before `runtime`, so that the tasks are dropped before the runtime.
     local: LocalSet,
     runtime: Runtime,
     started_at: Instant,
@@ -38,7 +38,7 @@ impl SteppedRuntime {
         self.runtime.block_on(self.local.run_until(async { sleep_until(until).await }));
     }
 
-    /// Resumes after a pause of `millis`. Timers that expired during the pause fire late.
+    /// Skips `millis` at once, as if the process had been paused. Timers that expired meanwhile fire late.
     pub(crate) fn resume_after(&mut self, millis: u64) {
         self.elapsed_ms += millis;
         let skip_pause = async { advance(Duration::from_millis(millis)).await };

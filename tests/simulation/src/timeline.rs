@@ -1,4 +1,4 @@
-//! Records the events of a run as readable lines and as a hash, which is used to compare runs.
+//! Records the events of a simulation run as readable lines and as a hash. The hash is used to compare runs.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -6,10 +6,10 @@ use std::fmt::Arguments;
 
 use crate::clock::SimClock;
 
-/// Number of recent lines kept for the report.
+/// Number of recent lines that are kept, to be shown if the run fails.
 const LINES_MAX: usize = 400;
 
-/// The event log, trace hash and counters of a run.
+/// The recent events, the hash of all events, and the named counters of a simulation run.
 #[derive(Debug)]
 pub(crate) struct RunTimeline {
     clock: SimClock,

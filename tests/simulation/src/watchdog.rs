@@ -1,5 +1,5 @@
-//! Detects the failures that no invariant check sees: panics in spawned tasks, and a task that never yields.
-//! The latter stops virtual time, so no simulated timeout can fire.
+//! Detects two failures that the simulation's invariant checks miss: a panic in a spawned task, and a task
+//! that never yields. A task that never yields stops simulated time, so no simulated timeout can fire.
 
 use std::cell::RefCell;
 use std::sync::Arc;

@@ -12,13 +12,14 @@ struct CampaignSummary {
     violations: BTreeMap<String, String>,
 }
 
-/// Runs seeds until one has a violation and returns the violations found.
+/// Runs the simulation with `bug` enabled, seed after seed, until a run violates an invariant. Returns the
+/// violations.
 fn find_violations(nodes: u64, bug: &str, seeds: u64) -> Vec<String> {
-    // Few seeds expose this bug. To save time, start at a seed that exposed it before. If that seed no longer
-    // does, the search continues.
+    // Few seeds expose `late-twin`, a delayed duplicate of a refused request. To save time, start at a seed
+    // that exposed it before. If that seed no longer does, the search continues.
     let first_seed = if bug == "late-twin" { "167" } else { "1" };
-    // Runs with cluster changes or lanes (a product's stock split over shards) are slower, so only the bugs
-    // in those features use them.
+    // Runs are slower if they change cluster membership or split a product's stock over shards (`lanes`). So
+    // enable each of those features only for the bug that needs it.
     let focus = match bug {
         "joint-counts-as-done" => "membership",
         "lane-gains-ignored" => "lanes",
@@ -35,8 +36,8 @@ fn find_violations(nodes: u64, bug: &str, seeds: u64) -> Vec<String> {
     summary.violations.into_values().collect()
 }
 
-/// Asserts that the bug is detected with `nodes` nodes within `seeds` seeds, and that every violation starts
-/// with one of `prefixes`, ignoring a leading node id.
+/// Asserts that the simulation detects `bug` within the given number of seeds, on a cluster of the given
+/// size. Every violation must start with one of `prefixes`, ignoring a leading node id.
 fn assert_detected(nodes: u64, bug: &str, seeds: u64, prefixes: &[&str]) {
     let violations = find_violations(nodes, bug, seeds);
     let is_expected =
@@ -63,8 +64,8 @@ fn detects_unpersisted_vote() {
 
 #[test]
 fn detects_response_before_first_entry_of_term() {
-    // A leader that answers before its term's first entry is applied also reads an outdated cursor, and
-    // reports delivered events as missed.
+    // With this bug, a new leader answers before it has applied its term's first entry. It then also reads an
+    // outdated event delivery position and reports delivered events as missed, hence the `delivery` prefix.
     assert_detected(3, "answer-before-blank", 200, &["linearizability", "idempotency", "delivery (I13)"]);
 }
 
@@ -118,7 +119,8 @@ fn detects_duplicate_charge_after_timeout() {
     assert_detected(3, "charged-at-once", 40, &["single charge", "settlement (I5): charge without an order"]);
 }
 
-/// A shard in joint consensus can lose its quorum when the removed node exits.
+/// With this bug, a membership change counts as done while a shard is still in joint consensus. The shard can
+/// then lose its quorum when the removed node exits.
 #[test]
 fn detects_move_that_ends_in_joint_consensus() {
     assert_detected(3, "joint-counts-as-done", 40, &["membership (I19)", "recovery (I10)"]);
@@ -126,7 +128,8 @@ fn detects_move_that_ends_in_joint_consensus() {
 
 #[test]
 fn detects_sold_out_while_another_lane_has_units() {
-    // The per-lane linearizability check also detects this bug, if its lane gained the units.
+    // A lane is one shard's share of a product's stock. The linearizability check covers one lane at a time,
+    // so it also detects this bug if the lane that answered "sold out" had itself gained the units.
     assert_detected(3, "lane-gains-ignored", 40, &["linearizability", "lanes (I20)"]);
 }
 

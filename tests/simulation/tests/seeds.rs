@@ -1,4 +1,4 @@
-//! Runs seeds through the simulation's command line.
+//! Runs the deterministic cluster simulation with many random seeds, through its command line.
 //!
 //! A campaign is a series of runs, one per seed. The campaigns here run about a quarter of their seeds unless
 //! `FLASHSALE_FULL=1` is set.
@@ -8,17 +8,17 @@ use std::process::Command;
 
 use serde::Deserialize;
 
-/// The JSON output of `run`.
+/// The JSON output of `simulation run`.
 #[derive(Debug, Deserialize)]
 struct CampaignSummary {
     seeds: u64,
     counts: BTreeMap<String, u64>,
     violations: BTreeMap<String, String>,
-    /// The required coverage counters that stayed too low.
+    /// The names of the `counts` that stayed below their required minimum.
     missing: Vec<String>,
 }
 
-/// The JSON output of `replay`.
+/// The JSON output of `simulation replay`.
 #[derive(Debug, Deserialize)]
 struct RunReport {
     trace: u64,
@@ -52,8 +52,8 @@ fn three_nodes_pass_and_cover_every_fault() {
     assert!(summary.violations.is_empty(), "{:#?}", summary.violations);
     assert_eq!(summary.seeds, seeds);
     assert!(summary.missing.is_empty(), "too rare: {:?} in {:#?}", summary.missing, summary.counts);
-    // Kills in joint consensus occur only in runs with cluster changes. `summary.missing` already covers
-    // them.
+    // Skip the fault that kills a node during joint consensus, because it occurs only in runs that change the
+    // membership. The check of `summary.missing` above already covers it.
     let is_counted =
         |kind: &str| kind.starts_with("faults effective: ") && !kind.ends_with("joint consensus");
     let effective = summary.counts.iter().filter(|(kind, _)| is_counted(kind));
@@ -149,8 +149,8 @@ fn regression_seeds_pass() {
 
 #[test]
 fn same_seed_reproduces_trace() {
-    // Search for a seed that reaches the archive phase, because any change to the nodes' scheduling changes
-    // which seeds do.
+    // Search for a seed whose run rewrites archive files. A fixed seed would not do, because any change to
+    // the nodes' scheduling changes which seeds get that far.
     let (seed, first) = (13..100)
         .map(|seed: u64| (seed, replay(&[&seed.to_string(), "--focus=basic"])))
         .find(|(_, report)| report.counts.contains_key("archive files rewritten"))

@@ -1,4 +1,4 @@
-//! An Apache Kafka broker in KRaft mode on loopback, and its command-line tools.
+//! Runs an Apache Kafka broker (in KRaft mode, on loopback) and its command-line tools.
 
 use std::fs;
 use std::net::TcpListener;
@@ -17,7 +17,7 @@ pub(crate) const PASSWORD: &str = "correct-horse";
 pub(crate) const PARTITIONS: usize = 7;
 
 const START_TIMEOUT: Duration = Duration::from_secs(120);
-/// Java options that shorten startup.
+/// Java options that shorten startup. The last one, `-cp`, must be followed by the class path.
 const JAVA_OPTIONS: [&str; 4] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m", "-cp"];
 
 /// The broker for tests that neither stop it nor let it create topics.
@@ -51,14 +51,15 @@ static CLASS_PATH: LazyLock<PathBuf> = LazyLock::new(|| {
 pub(crate) struct Broker {
     pub(crate) plaintext: String,
     pub(crate) sasl_ssl: String,
-    /// A TLS listener that requires a client certificate.
+    /// The address of a TLS listener that requires a client certificate.
     pub(crate) mutual_tls: String,
     directory: TempDir,
     supervisor: Option<Child>,
 }
 
 impl Broker {
-    /// Formats the storage of a broker with the extra `settings`, without starting it.
+    /// Creates a broker and formats its storage, without starting it. `settings` is appended to its
+    /// `server.properties`.
     pub(crate) fn prepare(settings: &str) -> Broker {
         let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
         let [plaintext, sasl_ssl, mutual_tls, controller] = std::array::from_fn(|_| free_address());
@@ -104,7 +105,8 @@ impl Broker {
         broker
     }
 
-    /// Writes `ca.crt`, which signs `broker.pem` and `client.crt`, and `other-ca.crt`, which signs nothing.
+    /// Writes `ca.crt`, and the broker and client certificates that this CA signs. Also writes
+    /// `other-ca.crt`, which signs nothing.
     fn write_certificates(&self) {
         let write = |name: &str, pem: String| fs::write(self.file(name), pem).expect("the file is written");
         let new_key = || KeyPair::generate().expect("a key");

@@ -1,4 +1,4 @@
-//! Reads topics with Kafka's Java consumer, which shares no code with the sink.
+//! Reads topics with Kafka's own Java consumer, which shares no code with the Kafka producer under test.
 
 use std::collections::BTreeMap;
 use std::process::Stdio;
@@ -25,7 +25,7 @@ pub(crate) struct Consumer {
 }
 
 impl Consumer {
-    /// Reads the existing topics that match `pattern` from their beginning.
+    /// Starts reading, from the first record, every existing topic that matches `pattern`.
     pub(crate) fn start(broker: &Broker, pattern: &str) -> Consumer {
         let args = format!(
             "--include {pattern} --from-beginning \

@@ -1,4 +1,4 @@
-//! A cluster's events reach Kafka across a broker outage and a leader kill.
+//! Tests that a cluster's events reach Kafka despite a broker outage and a killed leader.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs;
@@ -14,10 +14,11 @@ use super::broker::Broker;
 use super::consumer::Consumer;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// How far the clocks start behind, so that an order can become old enough to archive.
+/// The nodes' clocks start this far in the past, so that resetting them makes an order old enough to archive.
 const TWO_DAYS_MS: i64 = 2 * 24 * 3_600_000;
 
-/// The events of each CloudEvents type and key, in order, with their CloudEvents ids.
+/// Maps a CloudEvents type and a Kafka message key to their events, in order. Each event is paired with its
+/// CloudEvents id.
 type Streams = BTreeMap<(String, String), Vec<(String, Value)>>;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -33,7 +34,8 @@ async fn every_event_arrives_in_order_per_product_despite_a_broker_outage_and_a_
     fs::write(cluster.config_path(), config).expect("the file is written");
     NODES.into_iter().for_each(|node| cluster.install_clock(node).set(-TWO_DAYS_MS));
     cluster.start_all().await;
-    // A replay succeeds only once every shard has the sink's cursor.
+    // A replay request succeeds only once every shard has subscribed the sink, so use it as a readiness
+    // check.
     let replay = ApiRequest::post("/v1/sinks/bus/replay").admin().body(json!({ "from": "oldest" }));
     until("the sink is subscribed", TIMEOUT, || async { cluster.api.read(1, &replay).await.is_some() }).await;
 
@@ -51,7 +53,7 @@ async fn every_event_arrives_in_order_per_product_despite_a_broker_outage_and_a_
     broker.kill();
     sell_refund_and_archive(&cluster, "finished").await;
     until("the status names the outage", TIMEOUT, || is_unreachable(&cluster)).await;
-    // A shard logs each of the two outages once, not at every retry.
+    // Each of the 3 shards logs each of the 2 outages once, not at every retry, so the line count stays low.
     assert!(NODES.into_iter().map(|node| cluster.node(node).log_count("Kafka")).sum::<usize>() <= 12);
 
     let leader = cluster.leader_of("busy").await;
@@ -63,7 +65,8 @@ async fn every_event_arrives_in_order_per_product_despite_a_broker_outage_and_a_
     let leader = cluster.leader_of("finished").await;
     assert!(cluster.stop(leader).await.success());
 
-    // The sink must find the refund's product in the archive.
+    // Archive the refunded order before the broker returns. The sink must then read the archive to find the
+    // refund's product id, which is the message key.
     cluster.kill(&cluster.others(leader));
     NODES.into_iter().for_each(|node| cluster.clock(node).set(0));
     cluster.start_and_wait(&NODES).await;
@@ -118,7 +121,7 @@ async fn sink_shards(cluster: &Cluster) -> Vec<Value> {
     sinks["sinks"][0]["shards"].as_array().cloned().unwrap_or_default()
 }
 
-/// Causes an erasure and an event of every other type except disputes.
+/// Erases a buyer's personal data, and causes an event of every other type except disputes.
 async fn sell_refund_and_archive(cluster: &Cluster, product: &str) {
     let call = async |request: ApiRequest| {
         let response = cluster.api.call(1, &request).await;

@@ -1,4 +1,4 @@
-//! The producer's partitioning, ordering, security and errors.
+//! Tests of the Kafka producer's partitioning, ordering, security and errors.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -64,7 +64,7 @@ async fn keys_go_to_the_partitions_that_the_java_producer_chooses() {
 async fn a_missing_topic_and_an_oversized_message_cause_no_gap_and_no_duplicate() {
     let topic = "gaps";
     let producer = producer(options(&SHARED.plaintext));
-    // The large value is random, so that compression does not bring it under the limit.
+    // The large value is random, so that compression does not bring it under the topic's `max.message.bytes`.
     let mut rng = TestRng::new(1, 0);
     let large = String::from_iter((0..40_000).map(|_| format!("{:010}", rng.below(10_000_000_000))));
     let values =
@@ -74,7 +74,8 @@ async fn a_missing_topic_and_an_oversized_message_cause_no_gap_and_no_duplicate(
 
     assert_fails(producer.send(&messages, &mut stored).await, &["topic gaps does not exist", "create it"]);
     SHARED.create_topic(topic, "--config max.message.bytes=200000");
-    // From the second attempt on, the oversized message is the first message that the Kafka client sends.
+    // The first send stores the messages before the oversized one. Each retry starts with the oversized
+    // message, and must not store any later message.
     for _ in 0..4 {
         assert_fails(producer.send(&messages, &mut stored).await, &["topic gaps", "max.message.bytes"]);
         assert_eq!(stored, (0..1_500).collect());
@@ -120,7 +121,7 @@ async fn tls_and_sasl_work_and_their_failures_name_the_setting() {
     }
 
     let wrong = format!("{PASSWORD}!");
-    // The same address, spelled as a host name that the broker's certificate does not list.
+    // `127.1` is the same address, but the broker's certificate does not list that spelling.
     let by_name = vec![SHARED.sasl_ssl.replace("127.0.0.1", "127.1")];
     let cases: [(Options, &[&str]); 7] = [
         (login(SaslMechanism::Plain, &wrong, "ca.crt"), &["refused the login", "`sasl_password`"]),

@@ -1,5 +1,5 @@
-//! A webhook receiver, PostgreSQL and, with the `kafka` feature, Kafka. All refuse connections during the
-//! sale.
+//! The event consumers of a test in which all consumers refuse connections during a sale: a webhook receiver,
+//! PostgreSQL and, with the `kafka` feature, Kafka.
 
 use std::future::IntoFuture;
 use std::net::Ipv4Addr;
@@ -29,8 +29,8 @@ impl DeliveredOrder {
     fn from_event(event: &Value) -> DeliveredOrder {
         let id: EventId = event["id"].as_str().and_then(|id| id.parse().ok()).expect("an event id");
         let order = event["data"]["id"].as_str().and_then(|id| id.parse().ok()).expect("an order id");
-        // The id's `random` part is the sequence number plus two top bits that are the same in every id.
-        // Clear those bits.
+        // In an event id, `random_bits` returns the sequence number with two constant bits on top. Clear
+        // those two bits.
         DeliveredOrder { order, sequence: id.random_bits() << 2 >> 2 }
     }
 }
@@ -55,7 +55,7 @@ fn reserve_port(port: u16) -> TcpSocket {
 impl Destinations {
     pub(super) const COUNT: usize = if cfg!(feature = "kafka") { 3 } else { 2 };
 
-    /// Starts only PostgreSQL.
+    /// Prepares all destinations, but starts only PostgreSQL.
     pub(super) async fn prepare() -> Destinations {
         #[cfg(feature = "kafka")]
         let kafka = tokio::task::spawn_blocking(|| broker::Broker::prepare("auto.create.topics.enable=true"));
@@ -87,8 +87,8 @@ impl Destinations {
         format!("\n{}\n", sections.join("\n\n"))
     }
 
-    /// Stops PostgreSQL once it has the products and a cursor for every shard. Without cursors, the sink
-    /// would later copy the current state instead of delivering the stored events.
+    /// Stops PostgreSQL once it has the products and a delivery cursor for every shard. Without cursors,
+    /// flashsale would later copy its current state to PostgreSQL instead of delivering the stored events.
     pub(super) async fn stop_postgres_once_synced(&mut self, products: usize) {
         const IS_SYNCED_SQL: &str = "SELECT (SELECT count(*) FROM flashsale.products) = $1
             AND (SELECT count(sequence) FROM flashsale.cursors) = $2";

@@ -1,5 +1,5 @@
-//! Buyers of free products. They write raw HTTP to save CPU time, because they share the machine with the
-//! nodes.
+//! Generates purchases of free products, for which one request creates an order. The clients write raw HTTP
+//! to save CPU time, because they share the machine with the nodes under test.
 
 use std::io;
 use std::net::SocketAddr;
@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 const CONNECTIONS: usize = 256;
-/// Timeout of one request. It exceeds the five seconds for which a node waits for a shard.
+/// Timeout of one request. It is longer than the node's own five-second timeout for a shard's answer.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const PURCHASE_TIMEOUT: Duration = Duration::from_secs(120);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -82,7 +82,7 @@ impl BuyerConnection {
         orders
     }
 
-    /// Repeats the request with the same idempotency key until a node grants it.
+    /// Buys one unit for `buyer`, retrying with the same idempotency key until the purchase succeeds.
     async fn buy(&mut self, buyer: usize) -> OrderId {
         let product = &self.load.products[buyer % self.load.products.len()];
         let request = format!(

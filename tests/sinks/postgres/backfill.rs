@@ -1,4 +1,5 @@
-//! Tests backfill: a sink that has missed events copies the shard's current state instead.
+//! Tests the backfill of a PostgreSQL sink, which writes a shard's events to a database. If the sink has
+//! missed events, it copies the shard's current state instead.
 
 use engine::command::Refund;
 use engine::{Command, RefundId};
@@ -50,8 +51,8 @@ async fn missed_events_end_holds_and_erase_buyers_and_a_stale_leader_cannot_undo
     let ((mut shard, sink), admin) = (start_shard_and_sink(&server).await, server.connect_as_admin().await);
     let mut stale = TestShard::new(0);
     stale.put_product("shoe");
-    // Create enough earlier holds that the sink's scan for erased buyers needs more than one page to reach
-    // the holds of Bob and Ann.
+    // The backfill reads the stored reservations page by page to find erased buyers. Create enough
+    // reservations that those of Bob and Ann are not on the first page.
     let [_, paid] = [&mut stale, &mut shard].map(|shard| {
         (0..10_000).for_each(|buyer| _ = shard.hold("shoe", &format!("buyer-{buyer}"), "gift"));
         shard.hold("shoe", "bob", "gift");
@@ -77,7 +78,8 @@ async fn missed_events_end_holds_and_erase_buyers_and_a_stale_leader_cannot_undo
         format!("bob|gift|expired|NULL\n[erased]|NULL|paid|{order}")
     );
 
-    // A replay that skips events triggers a backfill, so the rows are still up to date.
+    // This replay starts after the new order's events. The gap triggers a backfill, so the order still
+    // reaches the database.
     shard.buy("hat", "cy");
     shard.replay(&sink, shard.events.len() as u64).await.expect("a backfill");
     assert_eq!(

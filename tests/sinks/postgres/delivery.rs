@@ -1,4 +1,4 @@
-//! A real cluster writes to PostgreSQL.
+//! Tests that a real cluster keeps its orders and stock up to date in PostgreSQL.
 
 use std::collections::BTreeSet;
 
@@ -47,7 +47,7 @@ async fn wait_for_orders(cluster: &Cluster, db: &Client, count: usize) {
     .await;
 }
 
-/// Waits until the view `stock` has these values of `total`, `available` and `sold` for `product`.
+/// Waits until the SQL view `stock` has the `expected` row for `product`, written as `total|available|sold`.
 async fn wait_for_stock(db: &Client, product: &str, expected: &str) {
     let sql = format!("SELECT total, available, sold FROM flashsale.stock WHERE product_id = '{product}'");
     wait_until_empty(&format!("the stock is {expected}"), WAIT_TIMEOUT, async || {
@@ -83,7 +83,8 @@ async fn sink_added_later_stays_in_sync_through_failover_erasure_and_replay() {
         .idempotency_key("restock");
     assert!(cluster.api.call(1, &restock.body(json!({ "delta": 10, "reason": "found" }))).await.is_success());
 
-    // The lock keeps the leader's transaction open until the leader is killed.
+    // The table lock blocks the shard leader's write to PostgreSQL, so the leader is killed in
+    // mid-transaction.
     query_as_text(&db, "BEGIN; LOCK flashsale.orders").await;
     sell(&cluster, &products, 5..10).await;
     let leader = cluster.leader_of(&products[0].id).await;

@@ -1,4 +1,5 @@
-//! Each failure gives an error with a remedy, and no event is lost.
+//! Tests failures while events are written to PostgreSQL. Each error must say how to fix the failure, and no
+//! event may be lost.
 
 use futures_util::future::try_join_all;
 use sinks::postgres::Error;

@@ -1,4 +1,4 @@
-//! The PostgreSQL sink against a real server, which each test starts for itself.
+//! Tests the sink that writes a shard's events to PostgreSQL. Each test starts its own PostgreSQL server.
 
 mod backfill;
 mod delivery;
@@ -15,7 +15,7 @@ use test_shard::TestShard;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Returns a shop with one product, whose sink has resumed.
+/// Returns a shard with one product, and a sink that is ready to write the shard's events to `server`.
 async fn start_shard_and_sink(server: &server::PostgresServer) -> (TestShard, Sink) {
     let (mut shard, sink) = (TestShard::new(0), new_sink(&server.url()));
     shard.put_product("shoe");

@@ -23,7 +23,7 @@ const MOUNT_SMALL_DISK_SCRIPT: &str =
 /// A server with the database `shop`, owned by the unprivileged role `shop`. It is stopped on drop.
 pub(crate) struct PostgresServer {
     pub(crate) port: u16,
-    /// Whether later starts mount a disk of 4 MiB at `small`.
+    /// Whether the next restart mounts a 4 MiB file system on the subdirectory `small`.
     pub(crate) has_small_disk: bool,
     process: Option<Child>,
     directory: TempDir,

@@ -1,4 +1,4 @@
-//! One shard of the real engine, with the part of a node that a sink needs.
+//! A test shard that runs the real engine and delivers its events to a PostgreSQL sink, as a node would.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -35,8 +35,8 @@ fn price() -> Money {
 }
 
 impl TestShard {
-    /// Creates an initialized shard without products. Two shops that run the same commands have the same
-    /// state, like replicas.
+    /// Creates an initialized shard without products. Two test shards that run the same commands have the
+    /// same state, like replicas.
     pub(crate) fn new(shard: u16) -> TestShard {
         let mut test_shard = TestShard {
             writer: WriterIdentity {
@@ -100,7 +100,7 @@ impl TestShard {
         })));
     }
 
-    /// Holds two units, with `note` in the metadata.
+    /// Reserves two units, with `note` in the metadata.
     pub(crate) fn hold(&mut self, product: &str, buyer: &str, note: &str) -> ReservationId {
         self.reservation_count += 1;
         let reservation = ReservationId::new(self.position.shard, self.now.0, self.reservation_count);
@@ -145,7 +145,7 @@ impl TestShard {
         Ok(self.position.sequence)
     }
 
-    /// Moves the cursor as `flashsale sink replay` does.
+    /// Moves the delivery position to `sequence`, as `flashsale sink replay` does.
     pub(crate) async fn replay(&mut self, sink: &Sink, sequence: u64) -> Result<u64, Error> {
         self.position =
             EventPosition { sequence, replay_count: self.position.replay_count + 1, ..self.position };
@@ -160,7 +160,7 @@ impl TestShard {
         &self.events[self.events.partition_point(|event| event.sequence <= self.position.sequence)..]
     }
 
-    /// Writes all pending events.
+    /// Writes all pending events to `sink`.
     pub(crate) async fn deliver(&mut self, sink: &Sink) -> Result<(), Error> {
         while let Some(batch) = self.pending_events().chunks(BATCH_EVENTS_MAX).next() {
             sink.write(&self.writer, self.position, batch).await?;

@@ -1,4 +1,4 @@
-//! Each `sslmode` accepts and refuses the same servers as in libpq.
+//! Checks that our PostgreSQL client accepts and refuses the same servers as libpq does for each `sslmode`.
 
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use sinks::postgres::Sink;

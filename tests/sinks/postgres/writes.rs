@@ -1,4 +1,4 @@
-//! Events become rows, exactly once.
+//! Tests that the PostgreSQL sink applies each event to its tables exactly once.
 
 use cluster::wait_until;
 use engine::command::{AdjustStock, Refund, ReturnUnits};
@@ -51,8 +51,8 @@ async fn events_of_every_type_update_their_rows() {
     let refunds = "SELECT order_id, amount, restock, status, source FROM flashsale.refunds";
     assert_eq!(query_as_text(&admin, refunds).await, format!("{order}|300|f|succeeded|api"));
     assert_eq!(query_as_text(&admin, "SELECT * FROM flashsale.stock").await, "shoe|10|7|2|1");
-    // If a product's stock is split over shards (lanes), its stored total can be older than its holds and
-    // orders. The view must still show counts that add up.
+    // If a product's stock is split over several shards, `total_stock` can lag behind the product's
+    // reservations and orders. The SQL view `flashsale.stock` must still show counts that add up.
     for (total, expected) in [(2, "shoe|2|0|1|1"), (0, "shoe|0|0|0|0")] {
         query_as_text(&admin, &format!("UPDATE flashsale.products SET total_stock = {total}")).await;
         assert_eq!(query_as_text(&admin, "SELECT * FROM flashsale.stock").await, expected);
@@ -113,7 +113,8 @@ async fn cursor_advances_past_event_that_writes_no_row() {
     assert_eq!(cursor, sequence.to_string());
 }
 
-/// No text type that the sink stores accepts NUL, because PostgreSQL would refuse the batch on every retry.
+/// Every text type that the sink stores must reject NUL. PostgreSQL cannot store NUL, so a batch that
+/// contained one would fail on every retry.
 #[test]
 fn no_stored_text_can_contain_nul() {
     for (key, value) in [("a\0", "b"), ("a", "b\0")] {

@@ -1,5 +1,5 @@
-//! Abandons an external payment, which the shop collects itself. The reservation returns to `Held`, or
-//! expires if its expiry time has passed.
+//! Abandons a checkout: a payment that the shop collects itself, outside flashsale. The reservation returns
+//! to `Held`, or expires if its expiry time has passed.
 
 use super::order;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};

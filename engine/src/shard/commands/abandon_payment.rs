@@ -1,5 +1,5 @@
-//! Abandons a provider payment that waits for an action of the buyer, such as 3-D Secure. The reservation is
-//! held again once the provider confirms that the payment is cancelled.
+//! Abandons a payment while it is waiting for an action of the buyer, such as 3-D Secure. The reservation
+//! returns to the status `Held` once the payment provider confirms that the payment is cancelled.
 
 use crate::shard::context::{ApplyContext, HandlerResult};
 use crate::state::saga::PaymentStage;
@@ -21,7 +21,8 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &AbandonPayment) -> Handl
             });
             ctx.emit_reservation_event(slot);
         }
-        // The attempt has already failed, perhaps through an earlier copy of this request.
+        // The payment attempt has already failed, perhaps through an earlier copy of this request, so succeed
+        // without a change.
         Some((_, payment)) if payment.error.is_some() => {}
         _ => return Err(no_pending_action),
     }

@@ -1,7 +1,7 @@
 //! Adds units to a product, or removes available units.
 //!
-//! A product's stock can be split into lanes, one per shard. The quantities and results then refer to the
-//! whole product, but the units to remove must be in lane 0.
+//! A product's stock can be split into lanes, each of which is one shard's share. Commands and their results
+//! then use the totals over all lanes, but units can be removed only from lane 0.
 
 use super::product_edit;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
@@ -53,7 +53,8 @@ pub(super) fn change_stock(ctx: &mut ApplyContext<'_>, command: &ChangeStock) ->
         stock: whole,
         created_at: ctx.now(),
     });
-    // A shop's periodic stock sync usually changes nothing. Emit no event in that case.
+    // Merchants periodically resend their stock level, which usually changes nothing. Emit no event in that
+    // case.
     if delta != 0 {
         let product = ctx.shard.products.mark_changed_mut(slot);
         product.set_stock(Stock { total: before.total.saturating_add_signed(delta), available, ..before });

@@ -1,5 +1,5 @@
-//! Moves settled orders (no provider call or operator action is pending) between memory and archive files.
-//! Sales statistics and stock do not change, and no event is emitted.
+//! Moves settled orders between memory and archive files. An order is settled if it awaits neither the
+//! payment provider nor an operator. Sales statistics and stock do not change, and no event is emitted.
 
 use std::collections::BTreeSet;
 
@@ -74,9 +74,10 @@ fn describe_file(id: ArchiveFileId, orders: &[ArchivedOrder]) -> Option<ArchiveF
     })
 }
 
-/// Returns whether the product's archived orders may still count against a per-buyer limit of its group. They
-/// may if a product of the group has such a limit, or is not archived and so can still get one. Otherwise the
-/// buyers are removed from memory too, and a product that joins the group later does not count these orders.
+/// Returns whether the product's archived orders may still count against a per-buyer limit that spans its
+/// product group. That is possible if a product in the group has such a limit, or is not archived and so can
+/// still get one. If this returns `false`, the caller forgets how many units each buyer bought, so a product
+/// that joins the group later does not count these orders.
 fn may_count_against_group_limit(shard: &Shard, product: StorageSlot) -> bool {
     let mut members = shard.products.iter_same_group(product);
     members.any(|member| !member.archived || member.terms.max_per_buyer_in_group.is_some())
@@ -96,8 +97,8 @@ fn remove_order(shard: &mut Shard, slot: StorageSlot, keeps_units: bool) {
     shard.remove_order_and_refunds(slot);
 }
 
-/// Frees the unused parts of the arrays that are indexed by [`StorageSlot`]. Doing that on each removal would slow a
-/// sale.
+/// Frees the unused parts of the arrays that are indexed by [`StorageSlot`]. Freeing them after every removal
+/// would slow down a running sale.
 fn release_unused_memory(shard: &mut Shard) {
     shard.buyers.release_unused();
     shard.orders.release_unused();
@@ -141,7 +142,8 @@ fn add_order(shard: &mut Shard, secret: &[u8; 16], product: StorageSlot, archive
     let order = archived.to_order(product, buyer);
     let units = order.sold_units();
     let slot = shard.add_order(order);
-    // The statistics kept counting the order while it was archived.
+    // The statistics kept counting the order while it was archived, so undo the second count that
+    // `shard.add_order` just made.
     shard.stats.remove_order(shard.orders.at(slot));
     for refund in archived.to_refunds(slot) {
         shard.add_refund(refund);

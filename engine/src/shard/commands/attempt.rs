@@ -1,5 +1,5 @@
-//! Decides whether a reservation request ([`ReservationAttempt`]) can be granted. The leader runs these checks before
-//! proposing, and every replica when applying. A `StorageSlot` is a record's index in the shard's storage.
+//! Decides whether a reservation request ([`ReservationAttempt`]) can be granted. The leader runs these
+//! checks before it proposes the request, and every replica runs them when it applies the request.
 
 use crate::lanes::home_lane;
 use crate::shard::Shard;
@@ -9,7 +9,7 @@ use crate::types::command::{ReservationAttempt, Reserve};
 use crate::types::limits::{LISTED_HOLDS_MAX, QUANTITY_MAX};
 use crate::types::{BuyerId, ConflictState, InvalidField, PaymentMode, Refusal, ReservationId};
 
-/// The keyed hash of a buyer's id, and the buyer's slot if the buyer is already stored.
+/// The keyed hash of a buyer's id, and the index of the buyer's record if the shard already stores one.
 #[derive(Clone, Copy)]
 pub(in crate::shard) struct BuyerLookup {
     pub(super) hash: u64,
@@ -32,7 +32,8 @@ pub(in crate::shard) fn find_buyer(
     BuyerLookup { hash, slot: shard.buyers.find(hash, &command.buyer) }
 }
 
-/// Validates the request and looks up its product. These refusals take precedence over those of [`check_reservable`].
+/// Validates the request and looks up its product. A refusal from this function takes precedence over one
+/// from [`check_reservable`].
 pub(in crate::shard) fn find_product(
     shard: &Shard,
     secret: &[u8; 16],
@@ -44,8 +45,8 @@ pub(in crate::shard) fn find_product(
     }
     let slot = shard.products.find(secret, &command.product).ok_or(Refusal::NotFound)?;
     let Product { terms, lane, .. } = shard.products.at(slot);
-    // If the stock is split into lanes (one per shard), a buyer may use only one of them, the home lane.
-    // Otherwise no shard could enforce the buyer's limits exactly.
+    // A product's stock can be split into lanes, each on a different shard. A buyer may use only one of them,
+    // the home lane. Otherwise no shard could enforce the buyer's purchase limits exactly.
     if lane
         .as_ref()
         .is_some_and(|lane| lane.index != home_lane(&command.product, &command.buyer, terms.lane_count))
@@ -88,7 +89,7 @@ pub(in crate::shard) fn check_reservable(
 }
 
 /// Checks that the buyer can take `quantity` more units of the product now. Returns the buyer's allowances
-/// (units left under the purchase limits) for the product and for its group.
+/// (units left under the purchase limits) for the product and for its product group.
 #[inline]
 pub(super) fn check_can_take_units(
     shard: &Shard,
@@ -171,7 +172,8 @@ fn check_product_allowance(
     })
 }
 
-/// Like [`allowance`], for the group limit if the product has one.
+/// Like [`check_product_allowance`], but for the product group's limit. Returns `None` if there is no such
+/// limit.
 fn check_group_allowance(
     shard: &Shard,
     quantity: u32,
@@ -197,8 +199,9 @@ fn hold_ids_for_refusal(shard: &Shard, holds: impl Iterator<Item = StorageSlot>)
     holds.take(LISTED_HOLDS_MAX).map(|slot| shard.reservations.at(slot).id).collect()
 }
 
-/// Checks that the new ids are unused, and that a request to order immediately can be met. That needs a
-/// product without payment, or a provider-paid product and a payment method in the request.
+/// Checks that the request's reservation id and order id are unused. If the request asks for an immediate
+/// order, also checks that the product needs no payment, or that the payment provider can charge a payment
+/// method given in the request.
 fn check_conflicts(
     shard: &Shard,
     attempt: &ReservationAttempt<'_>,
@@ -253,7 +256,8 @@ pub struct Availability {
 }
 
 /// The units that a reservation request takes from the product's stock and from the buyer's allowances. The
-/// leader sums the claims of uncommitted requests, so that it does not admit more than fits.
+/// leader sums the claims of uncommitted requests, so that it does not propose more than the stock and the
+/// limits allow.
 ///
 /// The hashes are the keys of those sums, and are valid until the shard is reloaded from a snapshot. Clients
 /// cannot make the hashes of two buyers collide.
@@ -264,9 +268,9 @@ pub struct StockClaim {
     pub product_hash: u64,
     /// The hash of the product and the buyer.
     pub product_buyer_hash: u64,
-    /// The hash of the group and the buyer, or `None` if the product has no group limit. In that case the
-    /// units still count towards the group limit of other products, but the leader's sums omit them. So a
-    /// request that the leader admitted may still be refused when it is applied.
+    /// The hash of the product group and the buyer, or `None` if the product has no group limit. With `None`,
+    /// the units still count towards any group limit that other products of the group set, but the leader's
+    /// sums omit them. A request that the leader proposed may therefore still be refused when it is applied.
     pub group_buyer_hash: Option<u64>,
 }
 

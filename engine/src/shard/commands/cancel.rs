@@ -20,7 +20,8 @@ pub(in crate::shard) fn cancel_hold(ctx: &mut ApplyContext<'_>, slot: StorageSlo
     let freed = ctx.check_hold_invariants(slot).and_then(|()| ctx.free_held_units(slot));
     #[cfg(feature = "injected-bugs")]
     if crate::injected_bugs::is_active(crate::injected_bugs::Bug::DoubleRelease) {
-        // No invariant check catches this if other units of the product are held.
+        // This deliberate bug frees the units twice. The shard's own invariant checks miss it if other
+        // reservations hold units of the same product.
         let _freed_again = ctx.free_held_units(slot);
     }
     ctx.freeze_on_violation(ctx.shard.reservations.at(slot).product, freed)?;

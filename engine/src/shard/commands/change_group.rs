@@ -11,7 +11,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ChangeGroup) -> HandlerR
     ctx.check_operator_idempotency_key_limit()?;
     let GroupChange { paused, opens_at, closes_at } = command.change;
     let mut summary = GroupSummary::default();
-    // Validate every product before changing the first.
+    // Validate every product before changing any, so that a refused command changes nothing.
     let mut edits = Vec::new();
     for slot in ctx.shard.products.group_slots(&command.group) {
         let product = ctx.shard.products.at(slot);

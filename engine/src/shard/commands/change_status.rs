@@ -18,7 +18,8 @@ pub(super) fn run(
     let product = ctx.shard.products.at(slot);
     let paused = change == StatusChange::Pause;
     if change == StatusChange::Archive {
-        // This is the only change allowed for a frozen product (one stopped by an invariant violation).
+        // Archiving is allowed even if an invariant violation has frozen the product. Pausing and resuming
+        // are not.
         if !product.archived {
             ctx.shard.check_no_draw_in_progress(slot)?;
             ctx.shard.products.clear_sale_timers(slot);

@@ -1,5 +1,6 @@
-//! Starts an external payment, which the shop collects itself. The payment deadline is fixed when the
-//! reservation is created, so repeated checkouts cannot hold the units for longer.
+//! Starts an external payment, which the merchant collects outside this server. The payment deadline derives
+//! from the reservation's expiry, not from the checkout time, so repeated checkouts cannot hold the units for
+//! longer.
 
 use super::order;
 use crate::shard::context::{ApplyContext, HandlerResult};

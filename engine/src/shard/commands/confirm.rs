@@ -1,4 +1,5 @@
-//! Confirms an external payment, which the shop collected itself, and turns the reservation into an order.
+//! Turns a reservation into an order after an external payment. The merchant collects such a payment itself,
+//! instead of through this server's payment provider.
 
 use super::order::{self, OrderPayment};
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};

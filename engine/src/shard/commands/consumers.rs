@@ -1,5 +1,5 @@
-//! Manages event consumers. Each has a cursor: the sequence number of the last event that
-//! it acknowledged.
+//! Handles the commands for consumers of a shard's events, such as webhooks. Each consumer has a cursor: the
+//! sequence number of the last event that it acknowledged.
 
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::types::command::{AcknowledgeEvents, ReplayEvents};
@@ -26,7 +26,8 @@ pub(super) fn subscribe(ctx: &mut ApplyContext<'_>, consumer: &ConsumerName) -> 
     OK_NO_RESPONSE
 }
 
-/// Advances a consumer's cursor. It never moves back, so acknowledged events are not redelivered.
+/// Advances a consumer's cursor. An acknowledgement never moves the cursor back, so acknowledged events are
+/// not redelivered. An acknowledgement from before the latest [`replay`] is ignored.
 pub(super) fn acknowledge(ctx: &mut ApplyContext<'_>, command: &AcknowledgeEvents) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     if command.sequence > ctx.shard.event_sequence {

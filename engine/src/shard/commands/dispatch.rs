@@ -10,8 +10,8 @@ use crate::shard::context::{ApplyContext, HandlerResult};
 use crate::shard::waiting_lists;
 use crate::types::command::{Command, StatusChange};
 
-/// Executes or refuses a command. A refusal changes nothing, except that it may freeze an inconsistent
-/// product.
+/// Executes or refuses a command. A refusal changes nothing, with one exception: a product whose stock
+/// counters are found to be inconsistent is frozen (taken off sale).
 pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> HandlerResult {
     match command {
         Command::InitShard(command) => init_shard::run(ctx, command),

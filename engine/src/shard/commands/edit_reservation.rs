@@ -33,7 +33,8 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
     }
     ctx.check_idempotency_key_unused()?;
     ctx.check_status(slot, &[ReservationStatus::Held])?;
-    // The shop computed the charges from the current quantity and address.
+    // Once the shop has set charges, the buyer cannot edit the hold, because the charges were computed from
+    // its current quantity and address.
     if command.is_from_buyer && hold.annotations.charges().is_some() {
         return Err(Refusal::Conflict(ConflictState::ChargesSet));
     }
@@ -139,7 +140,8 @@ fn has_changes(hold: &Reservation, edited: &Reservation) -> bool {
         || hold.annotations.metadata() != edited.annotations.metadata()
 }
 
-/// Takes or frees units so that the hold has `quantity`, in the stock and in the buyer's limits.
+/// Changes the number of held units to `quantity`. Updates the product's stock and the units that count
+/// against the buyer's purchase limits.
 fn move_units_for_quantity(
     shard: &mut Shard,
     slot: StorageSlot,
@@ -157,12 +159,12 @@ fn move_units_for_quantity(
     Ok(())
 }
 
-/// Stores the edited hold and moves its timer.
+/// Stores the edited hold and reschedules its expiry timer.
 fn store_edited_hold(shard: &mut Shard, slot: StorageSlot, edited: Reservation) {
     let hold = shard.reservations.at(slot);
     let (old_amount, old_deadline) = (hold.amount, hold.expires_at());
-    // A payment attempt started under state machine version 1 does not store its amount. Store the
-    // old amount, because the attempt may still be cancelling.
+    // A payment attempt that started under state machine version 1 has no amount of its own. Give it the
+    // hold's old amount now, because its cancellation may still be in progress.
     shard.change_saga(slot, |saga| {
         for payment in &mut saga.attempts {
             payment.terms.0.amount.get_or_insert(old_amount);

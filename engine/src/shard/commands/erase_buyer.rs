@@ -13,9 +13,9 @@ use crate::state::{NO_SLOT, StorageSlot, hashing};
 use crate::types::view::{CaptureStatus, RefundStatus};
 use crate::types::{BuyerId, ConflictState, EventPayload, InvalidField, Refusal, UnixMillis};
 
-/// Erases the buyer. Costs a lookup in each queue, waitlist and draw (lottery), and a scan of the results
-/// stored for idempotency keys. If the shard knows the buyer, it also scans the reservations and the
-/// idempotency records.
+/// Erases the buyer. This costs a lookup in each waiting list, and a scan of the results stored for
+/// idempotency keys. If the shard knows the buyer, it also scans the reservations and the idempotency
+/// records.
 pub(super) fn run(ctx: &mut ApplyContext<'_>, buyer: &BuyerId) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     validate(ctx.shard, buyer)?;
@@ -27,14 +27,14 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, buyer: &BuyerId) -> HandlerResult 
     shard.erase_entries(buyer);
     if let Some(from) = shard.buyers.find(hashing::hash_text(&secret, buyer), buyer) {
         let to = shard.buyers.find_or_add(&secret, &BuyerId::erased());
-        // A buyer is removed with its last reference, so hold a reference to both buyers until all records
-        // have moved.
+        // A buyer record is removed when its reference count reaches zero, so add a reference to both buyers
+        // until all records have moved.
         [from, to].into_iter().for_each(|slot| shard.buyers.add_ref(slot));
         move_records(shard, from, to);
         [from, to].into_iter().for_each(|slot| shard.buyers.remove_ref(slot));
     }
-    // The new generation also makes the shard refuse any archive file that is being written, which could
-    // contain the buyer's data.
+    // Old orders are moved to archive files. Advancing the archive's change counter (its generation) makes
+    // the shard refuse any file that is being written now, which could contain the buyer's data.
     shard.archive.advance_generation(&mut shard.digest);
     ctx.emit(|_| EventPayload::Erasure(buyer.clone()));
     let tombstone = Tombstone {
@@ -46,7 +46,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, buyer: &BuyerId) -> HandlerResult 
     OK_NO_RESPONSE
 }
 
-/// Returns the refusal that the command would get without an idempotency key.
+/// Checks whether the buyer can be erased now, without the checks that concern idempotency keys.
 pub(in crate::shard) fn check_erasable(shard: &Shard, buyer: &BuyerId) -> Result<(), Refusal> {
     validate(shard, buyer)?;
     check_buyer_inactive(shard, buyer)

@@ -3,8 +3,8 @@
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::types::command::InitShard;
 
-/// Stores the secret that keys the shard's hashes. The first secret wins, so a leader must read it from the
-/// state instead of using the secret that it proposed.
+/// Stores the secret key for the shard's hashes, unless the shard already has one. A leader's proposed secret
+/// may therefore be ignored, so the leader must read the actual secret back from the shard.
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &InitShard) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     ctx.check_idempotency_key_unused()?;

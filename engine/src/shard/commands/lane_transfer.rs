@@ -1,7 +1,8 @@
 //! Transfers units between lanes: send at the source, receive at the destination, settle at the source. A
 //! lane is one shard's share of a product's stock.
 //!
-//! The transfer number makes each step idempotent, so any node that finds a pending transfer can resume it.
+//! Transfers between two lanes are numbered consecutively. The number makes each step idempotent, so any node
+//! that finds a pending transfer can resume it.
 
 use super::product_edit;
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
@@ -45,7 +46,8 @@ pub(super) fn receive(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> Ha
         return refuse_mismatch(from.last_received_number);
     }
     let stock = ctx.shard.products.at(slot).stock;
-    // A product's total fits within one lane's limit, so this fails only for a transfer that was never sent.
+    // The stock of all lanes together is at most `STOCK_MAX`, so only a transfer that was never sent fails
+    // here.
     if transfer.units > STOCK_MAX.saturating_sub(stock.total) {
         return Err(Refusal::Invalid(InvalidField::Delta));
     }
@@ -68,15 +70,15 @@ pub(super) fn settle(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> Han
     OK_NO_RESPONSE
 }
 
-/// Returns whether the pending transfer has the same number but different units, because two nodes each
-/// started a transfer at the same time. Continuing with the wrong amount would create or lose units. Settled
-/// transfers need no check: they cannot be received again.
+/// Returns whether the pending transfer has the same number as `transfer` but a different unit count. This
+/// happens when two nodes each start a transfer at the same time. Continuing with the wrong count would
+/// create or lose units. Settled transfers need no check: they cannot be received again.
 fn conflicts_with_pending(transfer: &LaneTransfer, to: &LaneLink) -> bool {
     transfer.number == to.last_sent_number && to.units_in_transit > 0 && transfer.units != to.units_in_transit
 }
 
-/// Validates a transfer. Returns the product's storage index, and lane `local`'s record of its transfers with
-/// lane `peer`.
+/// Validates a transfer. Returns the product's storage index and the state of the transfers between the lanes
+/// `local` and `peer`, as recorded by `local`.
 fn find_link(
     ctx: &ApplyContext<'_>,
     transfer: &LaneTransfer,

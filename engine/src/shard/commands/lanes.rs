@@ -1,5 +1,7 @@
-//! Copies a product's terms from lane 0 to the other lanes, and their held and sold counts back to lane 0. A
-//! lane is one shard's share of a product's stock.
+//! Commands that keep a product's lanes in sync. A lane is one shard's share of the product's stock.
+//!
+//! Lane 0 owns the product's sale terms, such as its price, and the other lanes copy them. The other lanes
+//! report their counts of held and sold units to lane 0.
 
 use super::{product_edit, put_product};
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
@@ -9,8 +11,8 @@ use crate::state::product::Product;
 use crate::types::lane::{LaneTerms, LaneUsage, SyncLane};
 use crate::types::{InvalidField, ProductId, Refusal, Stock};
 
-/// Creates or updates a lane other than lane 0. The shard's limit on products does not apply: lane 0 has
-/// accepted the product, and its buyers need every lane.
+/// Creates or updates a lane other than lane 0 with the terms from lane 0. Ignores the shard's limit on the
+/// number of products, because the product already exists on lane 0 and its buyers need every lane.
 pub(super) fn sync_terms(
     ctx: &mut ApplyContext<'_>,
     SyncLane { lane, source_terms }: &SyncLane,

@@ -1,4 +1,5 @@
-//! Command handlers. Each checks every reason to refuse, in order of precedence, then changes the state.
+//! The handlers of a shard's commands. A handler changes the state only after all its checks pass. The checks
+//! run in a fixed order, which decides the error that a client sees when several apply.
 
 mod abandon_checkout;
 mod abandon_payment;

@@ -1,4 +1,4 @@
-//! Creates orders from reservations. A `StorageSlot` is a record's index in the shard's storage.
+//! Creates orders from reservations, and checks whether a reservation may be paid.
 
 use crate::shard::Shard;
 use crate::shard::context::ApplyContext;
@@ -14,9 +14,9 @@ pub(in crate::shard) fn check_id_unused(shard: &Shard, id: OrderId) -> Result<()
     }
 }
 
-/// Checks that the shop may collect this reservation's payment itself. Refuses if a payment through the
-/// provider (Stripe) was already attempted, or if the reservation is `Held` and its product is paid through
-/// the provider.
+/// Checks that the merchant may collect this reservation's payment itself, instead of through the payment
+/// provider (Stripe). Refuses if a provider payment was already attempted. Also refuses if the reservation is
+/// `Held` and its product must be paid through the provider.
 pub(super) fn check_external_payment(shard: &Shard, slot: StorageSlot) -> Result<(), Refusal> {
     let reservation = shard.reservations.at(slot);
     let product = shard.products.at(reservation.product);
@@ -30,8 +30,8 @@ pub(super) fn check_external_payment(shard: &Shard, slot: StorageSlot) -> Result
     Ok(())
 }
 
-/// Refuses to start a payment if the product requires charges (added amounts, such as shipping) and the shop
-/// has not set them on the reservation.
+/// Refuses to start a payment if the product requires charges (added amounts, such as shipping) and the
+/// merchant has not set them on the reservation.
 pub(super) fn check_charges_set(shard: &Shard, slot: StorageSlot) -> Result<(), Refusal> {
     let hold = shard.reservations.at(slot);
     let is_required =
@@ -44,14 +44,14 @@ pub(super) fn check_charges_set(shard: &Shard, slot: StorageSlot) -> Result<(), 
 
 pub(in crate::shard) enum OrderPayment {
     Free,
-    /// The shop collected the payment.
+    /// The merchant collected the payment itself.
     External(PaymentReference),
-    /// The provider collects the payment.
+    /// The payment provider collects the payment.
     Provider(Box<ProviderPayment>),
 }
 
 /// Creates the order for a `Held` or `Paying` reservation and marks the reservation `Paid`. The caller must
-/// already have moved its units to `sold`.
+/// already have moved the reserved units to the product's `sold` count.
 pub(in crate::shard) fn create(
     ctx: &mut ApplyContext<'_>,
     slot: StorageSlot,

@@ -1,5 +1,6 @@
-//! Starts a payment through the provider (Stripe). The deadline for releasing the units is fixed when the
-//! reservation is created, so further payment attempts cannot hold the units for longer.
+//! Starts a payment for a reservation through the payment provider (Stripe). The deadline for releasing the
+//! reserved units is fixed when the reservation is created, so retrying a payment cannot hold them for
+//! longer.
 
 use super::{attempt, order};
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
@@ -34,7 +35,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Pay) -> HandlerResult {
     Ok(start_attempt(ctx, slot, command.order, &command.params))
 }
 
-/// Starts a payment attempt for the held reservation stored at index `slot`.
+/// Starts a payment attempt for a held reservation. `slot` is the reservation's index in the shard's storage.
 pub(super) fn start_attempt(
     ctx: &mut ApplyContext<'_>,
     slot: StorageSlot,

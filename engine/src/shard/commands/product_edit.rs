@@ -1,4 +1,4 @@
-//! Steps shared by the operator commands on products. A `StorageSlot` is a product's index in the shard's storage.
+//! Steps shared by the operator commands that change products.
 
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::state::StorageSlot;
@@ -6,7 +6,8 @@ use crate::types::{
     CommandSuccess, ConflictState, InvalidField, ProductDetails, ProductId, Refusal, SaleTerms,
 };
 
-/// Finds a product to edit. If its stock is split into lanes (one per shard), only lane 0 accepts edits.
+/// Finds a product to edit. If its stock is split into lanes (one share per shard), only the shard with lane
+/// 0 accepts edits.
 pub(super) fn find(ctx: &ApplyContext<'_>, product: &ProductId) -> Result<StorageSlot, Refusal> {
     let slot = find_any_lane(ctx, product)?;
     if ctx.shard.products.at(slot).lane_index() == 0 {
@@ -35,8 +36,8 @@ pub(super) fn check_revision(
     }
 }
 
-/// Updates a product and emits an event, if anything differs. `None` keeps the current value. Returns whether
-/// the product changed.
+/// Updates a product and emits an event, if anything differs. If `details` or `paused` is `None`, that field
+/// keeps its value. Returns whether the product changed.
 pub(super) fn edit(
     ctx: &mut ApplyContext<'_>,
     slot: StorageSlot,

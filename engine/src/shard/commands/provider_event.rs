@@ -1,5 +1,5 @@
 //! Records a webhook event from the payment provider. Each distinct event triggers a poll of the payment
-//! intent or refund that it names. A `StorageSlot` is a record's index in the shard's storage.
+//! intent or refund that it names.
 
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::state::{StorageSlot, hashing};
@@ -28,8 +28,8 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ProviderEvent) -> Handle
     OK_NO_RESPONSE
 }
 
-/// Counts the event for the payment attempt that has the event's intent. If no attempt matches, or the event
-/// names no intent, counts the event for the last attempt.
+/// Counts the event for the payment attempt that uses the event's intent, which triggers a poll of that
+/// intent. If no attempt matches, or the event names no intent, counts the event for the last attempt.
 fn record_for_payment(
     ctx: &mut ApplyContext<'_>,
     slot: StorageSlot,
@@ -57,10 +57,11 @@ fn record_for_refund(ctx: &mut ApplyContext<'_>, slot: StorageSlot, event_hash: 
             refund.event_counter.increment();
         }
     });
-    // An earlier leader's delayed request can create a refund at the provider after this shard has reduced
-    // that refund or recorded it as failed. Only a sync (a read of all the payment's refunds) reveals that. A
-    // reduction or failure has already requested a sync, which sets `changes_at_provider`, so orders without `changes_at_provider`
-    // can be skipped. State machine version 1 requested no sync, so refused refunds are checked too.
+    // A delayed request from an earlier leader can create a refund at the provider after this shard has
+    // reduced that refund or recorded it as failed. To detect this, request a sync, which reads all of the
+    // payment's refunds from the provider.
+    // Only two cases need the sync. Under state machine version 2, a reduction or failure has set the order's
+    // `changes_at_provider`. Version 1 did not set that field, so a refused refund needs the sync too.
     let refund = ctx.shard.refunds.at(slot);
     if is_new && (ctx.shard.orders.at(refund.order).changes_at_provider().is_some() || refund.is_refused()) {
         ctx.request_payment_sync(refund.order);

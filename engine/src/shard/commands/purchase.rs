@@ -1,4 +1,5 @@
-//! Reserves units and starts a provider payment, or orders immediately if no payment is needed.
+//! Handles the `Purchase` command, which reserves units and starts a payment at the payment provider. If the
+//! product needs no payment, the command creates the order immediately.
 
 use super::{pay, reserve};
 use crate::shard::context::{ApplyContext, HandlerResult};

@@ -1,5 +1,5 @@
-//! Creates or updates a product. A product's stock can be split into lanes, one per shard. In that case, this
-//! shard has lane 0, which starts with all the stock.
+//! Creates or updates a product. A product's stock can be split over several shards, and each share is called
+//! a lane. The shard that creates such a product holds lane 0, which starts with all the stock.
 
 use super::product_edit::{self, product_result};
 use crate::shard::Shard;
@@ -87,8 +87,8 @@ fn update(
     product_result(ctx, slot, false)
 }
 
-/// Refuses to combine lanes with a feature, such as a waitlist or a group limit, that needs all units of the
-/// product or its group on one shard.
+/// Refuses to combine lanes with a feature that needs all units of a product or product group on one shard.
+/// Examples are a waitlist and a per-buyer limit for the whole product group.
 fn check_lanes(shard: &Shard, command: &PutProduct, options: SaveOptions<'_>) -> Result<(), Refusal> {
     let (products, has_lanes) = (&shard.products, command.terms.lane_count > 1);
     let member = products.oldest_in_group(command.product.group());
@@ -98,7 +98,7 @@ fn check_lanes(shard: &Shard, command: &PutProduct, options: SaveOptions<'_>) ->
     let conflicts_with_limit = if command.terms.max_per_buyer_in_group.is_some() {
         has_lanes || group_has_lanes
     } else {
-        // Scan the group for limits only when it gets its first product with lanes.
+        // Scan the product group for such limits only when its first product with lanes is added.
         has_lanes
             && !group_has_lanes
             && member.is_some_and(|member| products.iter_same_group(member).any(has_group_limit))
@@ -115,7 +115,7 @@ fn check_lanes(shard: &Shard, command: &PutProduct, options: SaveOptions<'_>) ->
     shard.check_lanes_allowed(command.product.group())
 }
 
-/// Validates the sale terms. If several fields are invalid, reports the one declared first in [`InvalidField`].
+/// If several fields are invalid, reports the one declared first in [`InvalidField`].
 pub(super) fn validate(terms: &SaleTerms) -> Result<(), Refusal> {
     let SaleTerms {
         price,

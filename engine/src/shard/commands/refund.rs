@@ -1,5 +1,7 @@
-//! Refunds an order and optionally restocks its units. An external refund was already made by the shop and is
-//! only recorded. A refund through the payment provider starts here and completes in `saga/refund.rs`.
+//! Refunds an order and optionally restocks its units.
+//!
+//! If the merchant collected the payment externally, the merchant also returns the money, and the refund is
+//! only recorded here. A refund through the payment provider starts here and completes in `saga/refund.rs`.
 
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::state::StorageSlot;
@@ -42,7 +44,8 @@ fn has_nothing_to_refund(order: &Order) -> bool {
     is_final || (order.amount > 0 && order.refundable_amount() == 0)
 }
 
-/// Validates and returns the refund amount. Returns 0 if nothing is left to refund, which the caller refuses.
+/// Validates and returns the refund amount. Returns 0 if nothing is left to refund; [`run`] refuses that
+/// case.
 fn validated_amount(order: &Order, command: &Refund) -> Result<u64, Refusal> {
     let refundable = order.refundable_amount();
     let amount = command.amount.unwrap_or(refundable);
@@ -59,8 +62,8 @@ fn validated_amount(order: &Order, command: &Refund) -> Result<u64, Refusal> {
     Ok(amount)
 }
 
-/// Starts a provider refund and deducts it from the refundable amount. The units stay sold until it succeeds,
-/// because after a failed refund the buyer keeps the goods.
+/// Starts a refund through the payment provider and deducts it from the refundable amount. The units stay
+/// sold until the refund succeeds, because the buyer keeps the goods if it fails.
 fn start_provider_refund(
     ctx: &mut ApplyContext<'_>,
     command: &Refund,

@@ -1,5 +1,5 @@
-//! Applies a report: the result of a call to the payment provider. Refuses it if it does not match the
-//! payment saga's state.
+//! Applies the reported result of a call to the payment provider. A report that does not match the payment
+//! saga's state is refused.
 
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::state::StorageSlot;

@@ -50,8 +50,9 @@ pub(super) fn order_immediately(
     Ok((CommandSuccess::Ordered(command.reservation), IdempotencyTarget::Reservation(slot)))
 }
 
-/// Reserves units without a request from the buyer, as for a waitlist offer or a lottery win. The hold lasts
-/// for `duration` instead of the product's hold time. The caller has checked the stock.
+/// Reserves units without a request from the buyer, for example when the buyer wins a lottery or reaches the
+/// front of a waitlist. The reservation expires after `duration` instead of the product's usual hold
+/// duration. The caller must have checked that enough stock is available.
 pub(in crate::shard) fn reserve_on_behalf(
     ctx: &mut ApplyContext<'_>,
     product: StorageSlot,
@@ -61,7 +62,8 @@ pub(in crate::shard) fn reserve_on_behalf(
 ) -> Result<StorageSlot, Refusal> {
     let shard = &*ctx.shard;
     let secret = shard.secret.ok_or(Refusal::NotReady)?;
-    // The event sequence differs for each reservation, and the secret makes the ids unpredictable.
+    // Each reservation sees a different `event_sequence`, so its ids differ. The secret makes them
+    // unguessable.
     let candidate_ids = |attempt: u64| {
         let hash = keyed_hash(&secret, [shard.event_sequence, attempt].map(u64::to_le_bytes).as_flattened());
         let (words, _) = hash.as_chunks();
@@ -93,8 +95,8 @@ pub(in crate::shard) fn reserve_on_behalf(
     Ok(slot)
 }
 
-/// Moves the units to `pool`, stores the reservation and counts it against the buyer's limits. The caller
-/// starts the expiry timer.
+/// Moves the units from the available stock to `pool`, stores the reservation and counts it against the
+/// buyer's limits. The caller must start the expiry timer.
 pub(super) fn insert_reservation(
     ctx: &mut ApplyContext<'_>,
     command: &Reserve,
@@ -112,7 +114,7 @@ pub(super) fn insert_reservation(
         id: command.reservation,
         sequence_or_purge_time: shard.event_sequence + 1,
         created_at: shard.now,
-        // The price and quantity limits keep this below 2^53. Saturate in case those limits change.
+        // Limits on price and quantity keep the amount below 2^53. Saturate in case those limits change.
         amount: price.amount.saturating_mul(u64::from(command.quantity)),
         annotations: Annotations::new(
             command.reference.clone(),

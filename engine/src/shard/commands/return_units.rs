@@ -16,7 +16,8 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ReturnUnits) -> HandlerR
     }
     ctx.check_idempotency_key_unused()?;
     ctx.check_not_frozen(product)?;
-    // The order is not final yet: it is cancelled if the capture fails.
+    // Refuse the return while the card payment is not yet captured, because a failed capture cancels the
+    // order.
     if order.capture_status() == CaptureStatus::Pending {
         return Err(Refusal::Conflict(ConflictState::CapturePending(order.status)));
     }

@@ -1,5 +1,5 @@
-//! Replaces the shard's register by compare-and-set. The register is a versioned value that the shard stores
-//! for the node, and that the engine does not interpret.
+//! Replaces a versioned value by compare-and-set. Each shard stores one such value on behalf of the server,
+//! and the engine does not interpret it. The new version must be the current version plus one.
 
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::types::command::CasRegister;

@@ -1,5 +1,5 @@
-//! Requests a sync: a read of an order's payment from the payment provider. The payment may have been
-//! refunded or disputed there. `saga/sync.rs` applies the result.
+//! Commands that request a payment sync: the node rereads an order's payment from the payment provider, to
+//! find refunds and disputes that were made there. A later command applies the result.
 
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
 use crate::state::hashing;
@@ -9,7 +9,7 @@ use crate::types::limits::PROVIDER_CURSORS_MAX;
 use crate::types::view::CaptureStatus;
 use crate::types::{AccountName, CommandSuccess, ConflictState, InvalidField, OrderId, Refusal, UnixMillis};
 
-/// Handles an operator's request.
+/// Requests a sync of `order` on behalf of an operator.
 pub(super) fn run(ctx: &mut ApplyContext<'_>, order: OrderId) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     let slot = ctx.shard.orders.find(order).ok_or(Refusal::NotFound)?;
@@ -19,7 +19,8 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, order: OrderId) -> HandlerResult {
     Ok((CommandSuccess::SyncRequested(Box::new(ctx.shard.order_view(slot))), IdempotencyTarget::Admin))
 }
 
-/// Handles an event from the provider. A duplicate of a recent event has no effect.
+/// Requests a sync because the provider reported a change to a payment. Ignores a duplicate of a recent
+/// event.
 pub(super) fn on_provider_event(ctx: &mut ApplyContext<'_>, command: &PaymentChanged) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     let secret = ctx.shard.secret.ok_or(Refusal::NotReady)?;
@@ -36,7 +37,8 @@ pub(super) fn on_provider_event(ctx: &mut ApplyContext<'_>, command: &PaymentCha
     OK_NO_RESPONSE
 }
 
-/// Records how far the provider's event list has been handled. The cursor never moves back.
+/// Records that the provider's events for `account` have been handled up to the time `cursor`. The stored
+/// time never decreases.
 pub(super) fn advance_cursor(
     ctx: &mut ApplyContext<'_>,
     account: &AccountName,

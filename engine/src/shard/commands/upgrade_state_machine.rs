@@ -1,4 +1,4 @@
-//! Raises the state machine version: the version of the state machine with which all replicas apply later commands.
+//! Raises the version of the state machine with which all replicas apply later commands.
 
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
@@ -20,8 +20,8 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &UpgradeStateMachine) -> 
     OK_NO_RESPONSE
 }
 
-/// Moves the events out of the replicated state, and records the current time as the archiving time of
-/// products that are already archived.
+/// Removes the stored events from the replicated state, because version 2 keeps events in files. Also records
+/// the current time as the archiving time of products that are already archived.
 fn migrate_to_state_machine_v2(shard: &mut Shard) {
     if shard.outbox.has_consumers() {
         let start = shard.journal_start_cursor();

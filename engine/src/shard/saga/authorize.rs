@@ -1,5 +1,6 @@
-//! Handles a card authorization, which turns the reservation into an order in the same step. `slot` is the
-//! reservation's index in storage, and `attempt` is the number of its payment attempt.
+//! Handles a card authorization: the reservation becomes an order as soon as its payment is authorized. In
+//! this file, `slot` is the reservation's index in storage, and `attempt` is the number of its payment
+//! attempt.
 
 use super::{InvalidTransition, TransitionResult};
 use crate::codec::Extension;
@@ -36,8 +37,8 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    /// Sells the units, creates the order and moves the attempt to `stage`. If the units cannot be sold,
-    /// starts to cancel or refund the payment instead.
+    /// Marks the reserved units as sold, creates the order and moves the payment attempt to `stage`. If the
+    /// units cannot be sold, starts to cancel or refund the payment instead.
     pub(super) fn place_order(
         &mut self,
         slot: StorageSlot,

@@ -8,13 +8,13 @@ use crate::state::{NO_SLOT, StorageSlot};
 use crate::types::DeclineCode;
 use crate::types::view::{CaptureStatus, OrderStatus, PaymentError, RefundStatus};
 
-/// Returns the decline code recorded when the provider has cancelled an intent.
+/// Returns the decline code to record when the payment provider has cancelled a payment intent.
 pub(super) fn cancelled_decline_code() -> DeclineCode {
     DeclineCode::new("canceled").expect("valid decline code")
 }
 
 impl ApplyContext<'_> {
-    /// Handles a capture of the full amount, or of `partial_amount`.
+    /// Handles a successful capture. `partial_amount` is `None` if the full amount was captured.
     pub(super) fn on_captured(
         &mut self,
         slot: StorageSlot,
@@ -28,8 +28,8 @@ impl ApplyContext<'_> {
         match payment.stage {
             PaymentStage::Created | PaymentStage::Processing | PaymentStage::RequiresAction(_) => {
                 self.place_order(slot, attempt, PaymentStage::Captured, uncaptured);
-                // The payment was captured in the provider's dashboard, and may have been refunded there before
-                // the order existed.
+                // Someone captured the payment in the provider's dashboard, and may also have refunded it
+                // there before the order existed. Read the payment again to find such refunds.
                 let order = self.shard.reservations.at(slot).order;
                 if order != NO_SLOT {
                     self.request_payment_sync(order);
@@ -72,8 +72,8 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    /// Moves the attempt to `stage`, cancels and restocks the order, and fails its pending refunds. Retains
-    /// the reservation for another day, so that operators still see its `capture_failed` alarm.
+    /// Moves the payment attempt to `stage`, cancels and restocks the order, and fails the order's pending
+    /// refunds. Keeps the reservation for another day, so that operators can see its `capture_failed` alarm.
     pub(super) fn fail_capture(
         &mut self,
         slot: StorageSlot,
@@ -90,7 +90,7 @@ impl ApplyContext<'_> {
             let restocked = self.restock_remaining_units(order);
             let is_restocked = self.freeze_on_violation(product, restocked).is_ok();
             let mut refunds = self.shard.pending_tasks.open_refunds(id).collect::<Vec<_>>();
-            // Sort by id: slots differ on a replica that was loaded from a snapshot.
+            // Sort by id so that all replicas use the same order. Storage slots can differ between replicas.
             refunds.sort_unstable_by_key(|&refund| self.shard.refunds.at(refund).id);
             for refund in refunds {
                 if self.shard.refunds.at(refund).order == order {

@@ -1,5 +1,5 @@
-//! Compensation: refunds a payment that should not have been captured, retrying without a deadline. `slot` is
-//! the reservation's index in storage, and `attempt` is the number of its payment attempt.
+//! Refunds a payment that should not have been captured. This compensating refund is retried without a
+//! deadline. `slot` is the reservation's storage index, and `attempt` is the number of its payment attempt.
 
 use super::{InvalidTransition, TransitionResult};
 use crate::shard::context::ApplyContext;
@@ -26,9 +26,10 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    /// Handles the success of the refund. The result has no refund id, so it could be about an earlier refund
-    /// that has since failed at the buyer's bank. The result is therefore accepted only once the current
-    /// refund's id is recorded. Later polls use that id to verify the success.
+    /// Handles a report that the refund succeeded. The report has no refund id, so it could be about an
+    /// earlier refund that has since failed at the buyer's bank. The report is therefore accepted only once
+    /// the current refund's id is recorded. Later polls of the payment provider use that id to verify the
+    /// success.
     pub(super) fn on_compensated(&mut self, slot: StorageSlot, attempt: u8) -> TransitionResult {
         let payment = self.payment_attempt(slot, attempt)?;
         match payment.stage {
@@ -47,9 +48,10 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Requests another refund. `step_started_at` is part of the provider's idempotency key, so it must
-    /// increase. The failure may be stale, because it has no refund id. The next provider call therefore
-    /// first looks for an existing refund that has not failed.
+    /// Handles a report that the refund failed, by requesting another refund. `step_started_at` must
+    /// increase, because it is part of the idempotency key sent to the payment provider. The report has no
+    /// refund id, so it may be about an earlier refund. The next call to the provider therefore first looks
+    /// for an existing refund that has not failed.
     pub(super) fn on_compensation_failed(&mut self, slot: StorageSlot, attempt: u8) -> TransitionResult {
         let payment = self.payment_attempt(slot, attempt)?;
         let was_returned = payment.stage == PaymentStage::Closed && payment.compensating_refund_id.is_some();

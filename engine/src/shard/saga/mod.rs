@@ -1,14 +1,16 @@
 //! The payment saga: the state machine of one attempt to pay for a reservation through the provider (Stripe).
 //!
 //! The saga authorizes the payment, creates the order and captures the amount. Each provider call is a
-//! [`PaymentTask`](crate::types::saga::PaymentTask) derived from the state. A result that is invalid in the current stage
-//! is refused without effect. But if an abandoned attempt is authorized or captured, that is always recorded,
-//! because it must be undone. Refunding such a capture is called compensating.
+//! [`PaymentTask`](crate::types::saga::PaymentTask) derived from the state. If a call's result is invalid in
+//! the current stage, it is refused without effect. However, if the provider authorizes or captures a payment
+//! that the saga has given up, the saga always records that, because it must undo the payment. Refunding such
+//! a capture is called compensating.
 //!
-//! In the table, `–` means refused and `=` means accepted without effect. "Reverts" means that the
-//! reservation goes from `paying` back to `held`, or to `expired` if its time is up. `pay_by` is the
-//! authorization deadline. `release_by` is the later deadline at which the units are released regardless of
-//! the payment.
+//! Each table cell gives the attempt's next stage. `–` means refused and `=` means accepted without effect.
+//! "Reverts" means that the reservation goes from `paying` back to `held`, or to `expired` if its time is up.
+//! `pay_by` is the authorization deadline. `release_by` is the later deadline at which the reserved units are
+//! released regardless of the payment. "Unsettled" means that the attempt no longer holds any units, but its
+//! payment intent must still be cancelled.
 //!
 //! | stage \ result | `Started` | `Created` | `Rejected` | `ActionRequired`, `Processing` | `Authorized` | `Declined` | `Cancelled` | `Captured` | `CaptureFailed` | timeout |
 //! |---|---|---|---|---|---|---|---|---|---|---|
@@ -32,20 +34,23 @@
 //!    for a day, or until a late capture has been refunded.
 //! 3. Only if an intent was recorded. Otherwise nothing was ever confirmed, and the result is refused.
 //!
-//! State machine version 2 (the second version of the state machine) adds results that are variants of the table's
-//! columns. `StartedWithWindow` is `Started` with the length of the payment window. `RequestFailed` is a
-//! `Rejected` that the buyer did not cause. `PartiallyCaptured` is `Captured` with a smaller amount.
-//! `TimedOut` is the timeout at `pay_by`, reported after a last check of the intent; without that report, the
-//! timeout follows a grace period later. The buyer can also abandon an attempt in the stage "requires
-//! action", which moves it to "cancelling".
+//! Version 2 of the shard's state machine adds four results, which behave like columns of the table:
+//! - `StartedWithWindow` is `Started`, and also says how long the buyer has to pay.
+//! - `RequestFailed` is a `Rejected` that the buyer did not cause.
+//! - `PartiallyCaptured` is `Captured` with a smaller amount.
+//! - `TimedOut` is the timeout at `pay_by`, reported after a last check of the payment intent. If this result
+//!   never arrives, the attempt times out after a grace period.
+//!
+//! In version 2, the buyer can also abandon an attempt that "requires action", which moves it to
+//! "cancelling".
 //!
 //! While compensating, `CompensationCreated` records the provider's refund. `Compensated` then closes the
 //! attempt, and the reservation reverts if it is still `paying`. `CompensationFailed` starts another refund,
 //! even if the attempt was already closed. Every succeeded refund is polled for thirty more days, because it
 //! can still fail at the buyer's bank and the webhook may be lost.
 //!
-//! `Unchanged` and `RefundUnchanged` are accepted without a transition. Every accepted result also marks
-//! webhook events as handled, if they had arrived before its provider call started.
+//! `Unchanged` and `RefundUnchanged` are accepted without a transition. Every accepted result also marks as
+//! handled the provider's webhook events that arrived before the call started.
 //!
 //! The table also applies to a reservation's earlier attempts, which are all declined, unsettled,
 //! compensating or closed. A reservation is `paying` only while its last attempt is queued, started, created,

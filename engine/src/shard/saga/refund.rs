@@ -1,9 +1,7 @@
-//! Handles provider results for refunds that an operator requested. `slot` is the refund's index in storage.
+//! Handles the payment provider's results for refunds that an operator requested.
 //!
 //! Units are restocked only after the whole order is refunded. If a refund fails, the buyer keeps the goods,
 //! so those units must not be sold again.
-//!
-//! A sync is a read of the order's payment, with all its refunds, from the provider.
 
 use super::{InvalidTransition, TransitionResult};
 use crate::shard::context::ApplyContext;
@@ -45,7 +43,8 @@ impl ApplyContext<'_> {
             Some(recorded_id) if recorded_id == id => Ok(()),
             None if provider_refund.status == RefundStatus::Pending => {
                 self.change_provider_refund(slot, |refund| refund.id = Some(id.clone()));
-                // The report may be from an earlier leader, whose request had the original amount.
+                // The amount was lowered, but an earlier leader may have created the refund with the original
+                // amount. Reread the payment from the provider (a sync) to learn the real amount.
                 let refund = self.shard.refunds.at(slot);
                 if refund.is_reduced() {
                     self.request_payment_sync(refund.order);
@@ -56,7 +55,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// A failure is final at the provider, so a success reported after a failure is stale.
+    /// Records that a refund succeeded. Refuses a success that is reported after a failure: a failure is
+    /// final at the provider, so such a report is stale.
     fn on_refund_succeeded(&mut self, slot: StorageSlot) -> TransitionResult {
         let refund = self.shard.refunds.at(slot);
         let order = refund.order;
@@ -71,13 +71,14 @@ impl ApplyContext<'_> {
             (self.shard.orders.at(order).refunded_amount, self.shard.orders.at(order).paid_amount());
         if refunded > paid {
             // The provider never refunds more than was paid, so another refund that is recorded as succeeded
-            // must have failed since.
+            // must have failed since. Reread the payment to find that refund.
             self.request_payment_sync(order);
         }
         Ok(())
     }
 
-    /// A succeeded refund can still fail if the bank returns it. Restocked units stay on sale.
+    /// Records that a refund failed. Even a succeeded refund can fail, if the bank returns it. Units that
+    /// were already restocked stay on sale.
     fn on_refund_failed(&mut self, slot: StorageSlot, code: &DeclineCode) -> TransitionResult {
         let refund = self.shard.refunds.at(slot);
         let (order, status) = (refund.order, refund.status());
@@ -89,22 +90,22 @@ impl ApplyContext<'_> {
             self.emit_order_event(order);
         }
         // The order was already refunded in full at the provider. The operator still wants it restocked,
-        // which happens once the sync has recorded the full refund.
+        // which happens once the full refund has been read from the provider.
         if self.is_state_machine_v2()
             && self.shard.refunds.at(slot).wants_restock
             && **code == *ALREADY_REFUNDED_CODE
         {
             self.shard.change_provider_payment(order, |charge| charge.wants_restock = true);
         }
-        // Sync for two reasons. The provider usually refuses because of a refund or dispute that is not
-        // recorded yet. Also, the refused request may be an earlier leader's, and a later request may have
-        // created the refund.
+        // Reread the payment for two reasons. The provider usually refuses because of a refund or dispute
+        // that is not recorded yet. Also, the refused request may be an earlier leader's, and a later request
+        // may have created the refund.
         self.request_payment_sync(order);
         Ok(())
     }
 
-    /// Handles a request to refund the whole remainder when the provider has less left: lowers the refund to
-    /// `amount`.
+    /// Lowers a refund to `amount`. This happens when the operator asked to refund everything that remains,
+    /// and the provider has less left than the shard had recorded.
     fn on_refund_reduced(&mut self, slot: StorageSlot, amount: u64) -> TransitionResult {
         let refund = self.shard.refunds.at(slot);
         let is_unsent = refund
@@ -182,8 +183,8 @@ impl ApplyContext<'_> {
         self.shard.change_refund(slot, |refund| refund.provider.as_deref_mut().into_iter().for_each(change));
     }
 
-    /// Restocks an order if it is fully refunded and one of its refunds asked for a restock. If the stock is
-    /// inconsistent, freezes the product and leaves the units sold.
+    /// Restocks an order if it is fully refunded and one of its refunds asked for a restock. If the stock
+    /// counts are inconsistent, freezes the product (takes it off sale) and leaves the units sold.
     pub(super) fn restock_if_due(&mut self, slot: StorageSlot) {
         let order = self.shard.orders.at(slot);
         let is_restock_requested = order.provider_payment.as_ref().is_some_and(|charge| charge.wants_restock);

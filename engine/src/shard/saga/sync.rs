@@ -1,14 +1,14 @@
-//! Brings an order up to date with its payment at the provider, where it can be refunded in the dashboard or
-//! disputed by the buyer's bank.
+//! Updates an order from a fresh read of its payment at the payment provider. Such a read is called a sync.
+//! It finds refunds made in the provider's dashboard and disputes opened by the buyer's bank.
 //!
-//! Events from the provider only request a read of the payment (a sync), so it does not matter if they are
-//! repeated or reordered. Refunds are matched by the provider's id, and their status only advances, so a sync
-//! and the reports about a single refund can be applied in any order.
+//! A provider event only requests a sync, so repeated or reordered events do no harm. Refunds are matched by
+//! the provider's refund id, and their status only advances. Syncs and the results of single refund calls can
+//! therefore be applied in any order.
 //!
-//! The report of a failed refund has no provider id, so it may be about an earlier leader's refused request.
-//! Every recorded failure is therefore followed by a sync. If the provider's refund turns out not to have
-//! failed, the original record stays failed. The provider's refund gets a new record as an outside refund (a
-//! refund made directly at the provider).
+//! The result of a failed refund call has no provider id. The failure may belong to an earlier leader's call,
+//! while another call created the refund. Every recorded failure is therefore followed by a sync. If the sync
+//! shows that the refund has not failed, the original record stays failed, and the refund gets a new record
+//! as if it had been made directly at the provider.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,7 +33,8 @@ struct RefundUpdate<'a> {
 }
 
 impl ApplyContext<'_> {
-    /// Requests a read of the order's payment. Does nothing under state machine version 1.
+    /// Requests a read of the order's payment. Does nothing under state machine version 1, which has no
+    /// syncs.
     pub(in crate::shard) fn request_payment_sync(&mut self, order: StorageSlot) {
         if self.is_state_machine_v2() {
             self.shard.change_provider_payment(order, |charge| {
@@ -42,7 +43,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Applies a read of the order's payment that started after sync request number `last_covered_request`.
+    /// Applies `payment`, as read from the provider. Sync requests are numbered, and `last_covered_request`
+    /// is the last one made before the read started.
     pub(in crate::shard) fn apply_payment_sync(
         &mut self,
         slot: StorageSlot,
@@ -57,8 +59,8 @@ impl ApplyContext<'_> {
         let covers_all_requests = order.pending_sync().is_some_and(|request| last_covered_request >= request);
         let paid = payment.captured_amount.min(total);
         let updates = self.match_refunds(slot, &payment.refunds, covers_all_requests);
-        // The provider never refunds more than it captured. So if the sum is higher, the read is out of date: a
-        // refund in it has since failed and been replaced.
+        // The provider never refunds more than it captured. If the refunds add up to more, the read is out
+        // of date: one of its refunds has since failed and been replaced.
         if !is_requested
             || order.capture_status() != CaptureStatus::Captured
             || paid == 0
@@ -79,7 +81,8 @@ impl ApplyContext<'_> {
             update.slot.is_some_and(|slot| self.shard.refunds.at(slot).status() != RefundStatus::Failed)
         };
         if !covers_all_requests && failures.iter().any(is_unrecorded) {
-            // The read for the latest request may have finished before these failures.
+            // The read for the latest sync request may have finished before these refunds failed, so request
+            // another read.
             self.request_payment_sync(slot);
         }
         failures.into_iter().chain(others).for_each(|update| self.update_refund(slot, update));
@@ -94,8 +97,8 @@ impl ApplyContext<'_> {
     }
 
     /// Pairs each observed refund with the record that has the same provider id. Failing that, uses the
-    /// record that requested the refund and has no provider id yet. `covers_all_requests` means that the read covers
-    /// every sync request, so it started after every recorded failure.
+    /// record that requested the refund and has no provider id yet. `covers_all_requests` means that the read
+    /// started after the latest sync request, and thus after every recorded failure.
     fn match_refunds<'a>(
         &self,
         order: StorageSlot,
@@ -171,8 +174,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Adds a pending record for a refund that was made at the provider. Its id derives from the provider's
-    /// refund id, because the engine has no randomness.
+    /// Adds a pending record for a refund that was made at the provider. The record's id is derived from the
+    /// provider's refund id, because a replicated state machine cannot use randomness.
     fn add_refund_made_at_provider(&mut self, order: StorageSlot, observed: &ObservedRefund) -> StorageSlot {
         let (created_at, amount) = (self.now(), observed.amount);
         let hash = hashing::hash_text(&self.shard.secret.unwrap_or_default(), &observed.id);

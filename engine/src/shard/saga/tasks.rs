@@ -1,6 +1,5 @@
-//! Derives the pending payment tasks (calls to the payment provider) from the state. A saga, the record of a
-//! reservation's payment attempts, is open while it has a task. A recheck polls a refund that has succeeded.
-//! A sync reads an order's payment, with its refunds and disputes.
+//! Derives the pending payment tasks (calls to the payment provider) from a shard's state. A saga records one
+//! reservation's payment attempts, and counts as open while it has a task.
 
 use crate::codec::Extension;
 use crate::shard::Shard;
@@ -45,8 +44,8 @@ impl Shard {
     /// Returns the complete task set of each saga that changed since the last call, in reservation id order.
     /// An empty set means that no task remains. After a snapshot load, returns all open sagas.
     ///
-    /// The change set is not replicated. Call this after each apply on every replica, or the set grows by one
-    /// id per saga.
+    /// The set of changed sagas is local to each replica. Call this after each apply on every replica, or
+    /// that set grows by one id per saga.
     pub fn take_changed_tasks(&mut self) -> Vec<SagaTasks> {
         let changed = self.pending_tasks.take_changed();
         changed.into_iter().map(|reservation| self.payment_tasks_of(reservation)).collect()
@@ -149,6 +148,7 @@ impl Shard {
         Some(PaymentTask { step_started_at, deadline, pending_event, ..self.order_task(order, step)? })
     }
 
+    /// Returns the task that reads an order's payment, with its refunds and disputes, from the provider.
     fn sync_task(&self, order: &Order) -> Option<PaymentTask> {
         let step = PaymentTaskStep::Sync {
             intent: order.provider_payment.as_ref()?.intent.clone(),
@@ -157,7 +157,7 @@ impl Shard {
         Some(PaymentTask { pending_event: order.pending_sync(), ..self.order_task(order, step)? })
     }
 
-    /// Returns a task without a deadline for an order's payment, or `None` if the payment is not captured yet.
+    /// Builds a task for an order's payment, with no deadline. Returns `None` until the payment is captured.
     fn order_task(&self, order: &Order, step: PaymentTaskStep) -> Option<PaymentTask> {
         let charge =
             order.provider_payment.as_ref().filter(|charge| charge.capture == CaptureStatus::Captured)?;

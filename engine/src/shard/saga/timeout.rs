@@ -1,5 +1,6 @@
-//! Payment timeouts. At the authorization deadline, `pay_by`, the payment is cancelled. At the final
-//! deadline, `release_by`, the units are released regardless. `slot` is the reservation's index in storage.
+//! Handles payment timeouts. A payment that is not authorized by the deadline `pay_by` is cancelled. At the
+//! final deadline, `release_by`, the reserved units are released even if the payment is still in progress. In
+//! this file, `slot` is the reservation's index in storage.
 
 use super::{InvalidTransition, TransitionResult};
 use crate::shard::context::ApplyContext;
@@ -9,9 +10,9 @@ use crate::types::UnixMillis;
 use crate::types::view::{PaymentError, ReservationStatus};
 
 impl ApplyContext<'_> {
-    /// Handles a reservation's timer, which the caller has disarmed. `hold_check` is the reservation's
-    /// invariant check. Returns `false` if no provider payment is in progress: the caller then expires the
-    /// reservation.
+    /// Handles a reservation's timer, which the caller has disarmed. `hold_check` is the result of checking
+    /// the reservation's invariants. Returns `false` if no payment is in progress at the payment provider.
+    /// The caller then expires the reservation.
     pub(in crate::shard) fn on_payment_timer(
         &mut self,
         due_at: UnixMillis,
@@ -45,8 +46,8 @@ impl ApplyContext<'_> {
         true
     }
 
-    /// Starts cancelling an attempt that was found unauthorized after its deadline, without waiting for the end
-    /// of the grace period.
+    /// Handles a report that the payment was still unauthorized at the provider after `pay_by`. Cancellation
+    /// starts at once, without waiting for the timer, which can fire later to leave time for this last check.
     pub(super) fn on_timeout_reported(&mut self, slot: StorageSlot, attempt: u8) -> TransitionResult {
         let payment = self.payment_attempt(slot, attempt)?;
         let is_overdue = self.now() >= payment.pay_by(self.shard.reservations.at(slot).release_by());
@@ -68,7 +69,7 @@ impl ApplyContext<'_> {
 }
 
 /// Moves a payment attempt to `cleanup_stage` if it can still be authorized or is being cancelled. An attempt
-/// without an intent has nothing to cancel, so it is closed instead.
+/// without a Stripe PaymentIntent has nothing to cancel, so it is closed instead.
 fn time_out(payment: &mut PaymentAttempt, cleanup_stage: PaymentStage) {
     if payment.can_be_authorized() {
         let stage = if payment.intent.is_some() { cleanup_stage } else { PaymentStage::Closed };

@@ -1,5 +1,5 @@
-//! Applies a report (the result of a provider call) to a payment attempt, following the table in the parent
-//! module. `slot` is the reservation's index in storage, and `attempt` is the number of its payment attempt.
+//! Moves a payment attempt to its next stage, given the result of a call to the payment provider. The parent
+//! module lists the valid transitions.
 
 use super::{InvalidTransition, TransitionResult};
 use crate::shard::context::ApplyContext;
@@ -10,7 +10,8 @@ use crate::types::view::{PaymentError, ReservationStatus};
 use crate::types::{DurationMillis, IntentId};
 
 impl ApplyContext<'_> {
-    /// Applies a report to an existing attempt, and emits a reservation event if clients can see a change.
+    /// Applies the provider call result in `report` to a payment attempt of the reservation stored at `slot`.
+    /// Emits a reservation event if clients can see a change.
     pub(in crate::shard) fn apply_report(
         &mut self,
         slot: StorageSlot,
@@ -180,7 +181,7 @@ impl ApplyContext<'_> {
         });
     }
 
-    /// Returns whether the reservation is `Paying` and `attempt` is its last attempt.
+    /// Returns whether the reservation is `Paying` and `attempt` is the number of its latest payment attempt.
     pub(super) fn is_paying_with_attempt(&self, slot: StorageSlot, attempt: u8) -> bool {
         let reservation = self.shard.reservations.at(slot);
         let last_attempt = self.shard.sagas.find(reservation.id).map(Saga::last_attempt_number);
@@ -206,7 +207,7 @@ impl ApplyContext<'_> {
     }
 
     /// If the reservation is `Paying` with this attempt, moves it back to `Held` with its original deadline.
-    /// If that deadline has passed, expires it instead.
+    /// If that deadline has passed, expires the reservation instead.
     pub(super) fn revert_to_held_or_expire(&mut self, slot: StorageSlot, attempt: u8) {
         if !self.is_paying_with_attempt(slot, attempt) {
             return;

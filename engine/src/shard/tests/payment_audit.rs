@@ -1,4 +1,7 @@
-//! Tests that the audit detects mismatches between orders and payments.
+//! Tests that a shard's payment audit detects mismatches between orders and payments.
+//!
+//! The tests refer to reservations and their orders by number. In `provider_payment_shard`, reservations 1
+//! and 2 await authorization, order 3 awaits capture, and order 4 has a pending refund.
 
 use super::*;
 use crate::snapshot::{MismatchKind, PaymentAudit, PaymentMismatch};

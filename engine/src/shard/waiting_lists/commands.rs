@@ -1,5 +1,5 @@
-//! Dispatches the commands for queues, waitlists and draws (lotteries), and handles joining and leaving for
-//! all three kinds of list.
+//! Dispatches the commands for the three kinds of waiting list: queues, waitlists and lottery draws. Also
+//! handles a buyer's request to join or leave a list.
 
 use super::{conflict_refusal, draw, mode, queue, waitlist};
 use crate::shard::Shard;
@@ -53,9 +53,9 @@ pub(super) enum JoinPlan {
 
 /// The position of a new entry.
 pub(super) enum EntryPosition {
-    /// Behind the other entries of this tier. A list is sorted by tier first.
+    /// Behind the other entries of this priority tier. A list is sorted by tier first.
     EndOfTier(PriorityTier),
-    /// At this sort key, which is copied from the buyer's place in the queue.
+    /// At this sort key. A queued buyer who joins a waitlist can keep the sort key of their queue entry.
     AtSortKey(u64),
 }
 
@@ -106,7 +106,8 @@ impl Shard {
         Ok(slot)
     }
 
-    /// Adds a waiting entry. It replaces the buyer's ended entry, if there is one.
+    /// Adds an entry with the status `Waiting`. If the buyer has an earlier entry in `list`, that entry has
+    /// ended and is replaced.
     pub(super) fn add_waiting_entry(
         &mut self,
         list: WaitingListId,
@@ -161,7 +162,8 @@ fn join(ctx: &mut ApplyContext<'_>, buyer: &BuyerId, request: &JoinRequest) -> H
             let list = list.unwrap_or_else(|| shard.create_list(product, WaitingListKind::Waitlist));
             let (quantity, ticket) = match *request {
                 JoinRequest::Queue(_) => {
-                    // The retention of a sold-out queue restarts, so that the new place is not purged early.
+                    // A sold-out queue is purged some time after `finished_at`. Restart that period, so that
+                    // the new entry is not purged early.
                     let now = shard.now;
                     shard
                         .waiting_lists
@@ -176,8 +178,8 @@ fn join(ctx: &mut ApplyContext<'_>, buyer: &BuyerId, request: &JoinRequest) -> H
         }
     };
     let joined_entry = ctx.shard.waiting_lists.entry(slot).clone();
-    // The response includes an immediate admission or offer. Steps never add entries, so the slot cannot be
-    // reused, but they may delete this entry.
+    // Advance the lists first, so that the response shows if the buyer was admitted or offered units at once.
+    // Advancing may delete this entry. It never adds entries, so `slot` cannot be reused.
     ctx.run_due_waiting_list_steps();
     let view = ctx.shard.entry_view(ctx.shard.waiting_lists.get_entry(slot).unwrap_or(&joined_entry));
     Ok((CommandSuccess::Entry(Box::new(view)), IdempotencyTarget::Admin))

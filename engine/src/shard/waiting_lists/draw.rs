@@ -1,8 +1,9 @@
-//! A draw: a verifiable lottery for the units of a group of products. On another thread, the leader computes
-//! the commitment (a hash of the entries and stock), verifies the randomness beacon's signature and computes
-//! the ranking. The shard records the results, and decides each entry once.
+//! Applies the steps of a draw, which is a verifiable lottery for the units of a product group.
 //!
-//! Each command handler returns a product of the group, from which the caller builds the response.
+//! The leader does the expensive work on another thread. It hashes the entries and the stock into a
+//! commitment, verifies the signature from a public randomness beacon, and ranks the entries. It then submits
+//! the results as commands, which [`commit`], [`reveal`] and [`allocate`] apply. Each of these returns one
+//! product of the group, which the caller needs to build the response.
 
 use std::collections::BTreeSet;
 
@@ -35,8 +36,8 @@ pub(super) fn plan_join(
     Ok(JoinPlan::New { list: Some(id), product, position: EntryPosition::EndOfTier(PriorityTier::Early) })
 }
 
-/// Refuses unless the draw accepts entries now. It checks the clock and not the phase, because the phase
-/// changes late if a batch uses up its budget of steps.
+/// Refuses unless the draw accepts entries now. It checks the clock and not the phase, because the phase can
+/// lag: each batch of commands does only a limited amount of scheduled work.
 pub(super) fn check_open(shard: &Shard, draw: &DrawRecord) -> Result<(), Refusal> {
     match draw.settings.opens_at {
         Some(opens_at) if shard.now < opens_at => Err(Refusal::SaleNotStarted { opens_at }),
@@ -103,6 +104,7 @@ fn require_phase(
     }
 }
 
+/// Records the commitment, which the leader computed after entries closed.
 pub(super) fn commit(
     shard: &mut Shard,
     id: WaitingListId,
@@ -116,6 +118,7 @@ pub(super) fn commit(
     Ok(product)
 }
 
+/// Records the beacon's signature, which seeds the ranking, and starts allocating units.
 pub(super) fn reveal(
     shard: &mut Shard,
     id: WaitingListId,
@@ -129,8 +132,8 @@ pub(super) fn reveal(
     Ok(product)
 }
 
-/// Decides the next part of the ranking. `entry_numbers` identifies the entries in ranking order, and `start` must
-/// equal the number of entries decided so far.
+/// Decides whether each of the next entries in the ranking wins or loses. `entry_numbers` lists those entries
+/// in ranking order. `start` must equal the number of entries decided so far, so that none is decided twice.
 pub(super) fn allocate(
     ctx: &mut ApplyContext<'_>,
     id: WaitingListId,
@@ -152,9 +155,11 @@ pub(super) fn allocate(
     Ok(product)
 }
 
-/// Reserves the entry's units if it wins, and otherwise adds the buyer to the waitlist. As in the public
-/// proof, the result depends only on the ranking and the stock at closing. The buyer's limits were checked on
-/// entering, and a pause or the product's own sale window must not change who wins.
+/// Reserves the entry's units if it wins, and otherwise adds the buyer to the product's waitlist.
+///
+/// Anyone must be able to recompute the winners from the ranking and the stock at closing. This function
+/// therefore ignores whether the product is paused or outside its sale window. The buyer's limits were
+/// checked when they entered.
 fn decide_entry(ctx: &mut ApplyContext<'_>, id: WaitingListId, slot: StorageSlot) {
     let WaitingListEntry { buyer, product, quantity, .. } = ctx.shard.waiting_lists.entry(slot).clone();
     let Some(draw) = ctx.shard.waiting_lists.list(id).draw() else { return };

@@ -1,10 +1,10 @@
-//! Fair access: the three kinds of list that decide which buyers get units. A queue is a waiting room that
-//! admits buyers to a group of products. A waitlist offers a product's freed units to buyers in order. A draw
-//! is a lottery for a group's units. An entry is one buyer's record in a list, and a [`StorageSlot`] is the index at
-//! which an entry, a product or another record is stored.
+//! Waiting lists, which decide which buyers get units. There are three kinds:
+//! - A queue is a waiting room that admits buyers to a product group.
+//! - A waitlist reserves a product's freed units for its buyers, in order.
+//! - A draw is a lottery for a product group's units.
 //!
-//! Commands add and remove entries. Everything else, such as an admission or an offer, is a step: a change
-//! that each replica derives from the state, without a command. Due steps run at the start of each batch and
+//! Commands add buyers' entries to a list and remove them. Every other change, such as admitting a buyer, is
+//! a step that each replica derives from its state. Due steps run at the start of each batch of commands and
 //! after each command, up to a budget per batch. While steps remain, [`Shard::next_deadline`] makes the
 //! leader propose further batches.
 
@@ -38,7 +38,7 @@ const IMMEDIATELY: UnixMillis = UnixMillis(0);
 /// The steps that one list takes before the next list gets a turn.
 const STEPS_PER_TURN: usize = 16;
 
-/// An admission or an offer, with its events, takes about this many times as long as another step.
+/// A step that emits events, such as admitting a buyer, takes about this many times as long as other steps.
 const EVENT_STEP_COST: usize = 4;
 
 fn conflict_refusal(conflict: WaitingListConflict) -> Refusal {
@@ -46,7 +46,8 @@ fn conflict_refusal(conflict: WaitingListConflict) -> Refusal {
 }
 
 impl Shard {
-    /// Refuses a reservation unless the product's group is in open mode, or its queue has admitted the buyer.
+    /// Refuses a reservation if the product is sold through a queue or a draw, unless the queue has admitted
+    /// the buyer.
     pub(super) fn check_admitted(&self, product: StorageSlot, buyer: &BuyerId) -> Result<(), Refusal> {
         let is_admitted =
             |place: &WaitingListEntry| place.status == EntryStatus::Admitted && self.now < place.deadline;
@@ -57,7 +58,7 @@ impl Shard {
         }
     }
 
-    /// Refuses to change the stock, price or limits of a product whose draw has closed and is not over.
+    /// Refuses to change a product's stock, price or limits while its draw is closed but not yet finished.
     pub(super) fn check_no_draw_in_progress(&self, product: StorageSlot) -> Result<(), Refusal> {
         let phase = self.draw_of(product).map(|(_, draw)| draw.progress.phase);
         phase
@@ -65,8 +66,8 @@ impl Shard {
             .map_or(Ok(()), |phase| Err(conflict_refusal(WaitingListConflict::DrawPhase(phase))))
     }
 
-    /// Refuses to split a product's stock over shards (lanes) if its group has a queue or a draw. Those lists
-    /// control only this shard's units.
+    /// Refuses to split a product's stock across shards ("lanes") if the product group has a queue or a draw.
+    /// A queue or a draw controls only the units on its own shard.
     pub(super) fn check_lanes_allowed(&self, group: &str) -> Result<(), Refusal> {
         let member = self.products.oldest_in_group(group);
         let is_open = member.is_none_or(|member| self.mode_of(member) == SaleModeKind::Open);
@@ -91,8 +92,8 @@ impl Shard {
         self.waiting_lists.non_empty_lists().any(is_open)
     }
 
-    /// Removes a buyer's entries. A draw keeps the entry without the buyer's id, because the draw's proof
-    /// needs the entry.
+    /// Removes a buyer's entries. A draw keeps the entry but erases the buyer's id, because the public proof
+    /// of the draw's result needs every entry.
     pub(super) fn erase_entries(&mut self, buyer: &BuyerId) {
         let entries = self.waiting_lists.non_empty_lists().filter_map(|id| self.find_entry(id, buyer));
         for slot in entries.collect::<Vec<_>>() {
@@ -119,7 +120,8 @@ impl Shard {
         replaced
     }
 
-    /// Recomputes the [`StockSupply`] of each changed product, and the [`ListSchedule`] of each affected list.
+    /// Recomputes the [`StockSupply`] of each changed product, and the [`ListSchedule`] of each affected
+    /// list.
     pub(crate) fn update_waiting_list_schedules(&mut self) {
         while let Some(product) = self.products.pop_waiting_list_recheck() {
             self.waitlist_of(product).into_iter().for_each(|id| self.waiting_lists.reschedule(id));
@@ -211,7 +213,6 @@ impl Shard {
         }
     }
 
-    /// Returns any product of the group.
     fn any_product_of_group(&self, group: &GroupId) -> Result<StorageSlot, Refusal> {
         self.products.oldest_in_group(group).ok_or(Refusal::NotFound)
     }
@@ -293,8 +294,8 @@ impl Shard {
 }
 
 impl ApplyContext<'_> {
-    /// Renews the budget and takes the due steps. Call it at the start of each batch, with the time since the
-    /// previous batch.
+    /// Renews the step budget and takes the due steps. Call it at the start of each batch. `elapsed` is the
+    /// time since the previous batch.
     pub(super) fn begin_waiting_list_steps(&mut self, elapsed: DurationMillis) {
         let steps_for_elapsed_time =
             usize::try_from(elapsed.0).unwrap_or(usize::MAX).saturating_mul(WAITING_LIST_STEPS_PER_MS);
@@ -304,8 +305,8 @@ impl ApplyContext<'_> {
         self.run_due_waiting_list_steps();
         let is_exhausted = self.shard.waiting_lists.step_budget == 0;
         self.shard.waiting_lists.step_budget += reserved;
-        // Waitlists come first in the usual order. Spend the reserved budget in reverse order, so that many
-        // busy waitlists cannot starve queues and draws.
+        // `due_steps` returns waitlists first. Spend the reserved budget in reverse order, so that many busy
+        // waitlists cannot starve queues and draws.
         if is_exhausted {
             self.take_due_steps(|access, now| access.due_steps(now).rev().take(access.step_budget).collect());
         }
@@ -360,7 +361,8 @@ impl ApplyContext<'_> {
         has_stepped || self.shard.purge_oldest_entry(id)
     }
 
-    /// Updates the queue place or the waitlist entry of a buyer whose hold has just ended.
+    /// Updates the queue entry and the waitlist entry of the buyer whose hold on `reservation` has just
+    /// ended.
     pub(super) fn end_entries_of_hold(&mut self, reservation: StorageSlot) {
         waitlist::on_hold_ended(self.shard, reservation);
         queue::on_hold_ended(self.shard, reservation);

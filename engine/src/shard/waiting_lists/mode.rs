@@ -1,6 +1,8 @@
-//! Sets the mode in which a group of products is sold (open, queue or draw, which is a lottery), and the
-//! mode's settings. Each command handler returns a product of the group, from which the caller builds the
-//! response.
+//! Handles the commands that set how a product group is sold: openly, through a queue (waiting room) or by a
+//! lottery draw.
+//!
+//! Each handler returns the storage slot of one product in the group. The caller uses that product to find
+//! the group when it builds the response.
 
 use super::conflict_refusal;
 use crate::shard::Shard;
@@ -29,8 +31,9 @@ pub(super) fn set_mode(
         SaleMode::Draw(settings) => validate_draw(settings)?,
     }
     let product = shard.any_product_of_group(group)?;
-    // `offer` is the time that winners have to pay. An operator who knows the result could shorten it to pass
-    // the winners' units down the ranking.
+    // `offer_duration` is the time that winners have to pay, and unpaid units pass to the next entrants. An
+    // operator who knows the result could shorten it to favor those entrants, so it cannot change while the
+    // draw is in progress.
     if let (SaleMode::Draw(new), Some((_, DrawRecord { settings: old, .. }))) = (mode, shard.draw_of(product))
         && (new.closes_at, new.beacon) == (old.closes_at, old.beacon)
         && new.offer_duration != old.offer_duration
@@ -48,7 +51,7 @@ pub(super) fn set_mode(
 /// Returns whether it changed them.
 fn update_in_place(shard: &mut Shard, product: StorageSlot, mode: &SaleMode) -> bool {
     let is_future = |opens_at: Option<UnixMillis>| opens_at.is_some_and(|time| time > shard.now);
-    // A list that has opened cannot go back to before its opening.
+    // A queue or draw that has already opened cannot get an opening time in the future.
     let keeps_opening = |old, new| is_future(old) || !is_future(new);
     match (mode, shard.queue_of(product), shard.draw_of(product)) {
         (SaleMode::Queue(new), Some((id, queue)), _)
@@ -77,8 +80,8 @@ fn check_replaceable(
         return Err(Refusal::Invalid(InvalidField::WaitingList(WaitingListField::DrawClosesAt)));
     }
     let is_restricted = *mode != SaleMode::Open;
-    // A queue or draw cannot control stock that is split over shards (lanes). An archived product is exempt,
-    // because it never sells again.
+    // A queue or draw cannot control stock that is split across shards (into lanes). An archived product is
+    // exempt, because it never sells again.
     let sells_in_lanes = |member: &Product| member.lane.is_some() && !member.archived;
     if is_restricted
         && shard.products.has_lanes_in_group_of(product)
@@ -89,8 +92,9 @@ fn check_replaceable(
     let waiting_count = |id| u64::from(shard.waiting_lists.index(id).waiting.len());
     let mut discarded_entries = 0;
     if let Some((id, draw)) = shard.draw_of(product) {
-        // Once the randomness beacon's round is due, the operator can know the result. Cancelling would let
-        // the operator repeat the draw for a different result.
+        // A public randomness beacon publishes the value that decides the draw at `due_at`. From then on, the
+        // operator can know the result, and could cancel and repeat the draw to get a different one.
+        // Cancelling is therefore refused for `DRAW_CANCEL_DELAY`, and while units are being allocated.
         let due_at = draw.settings.beacon.due_at;
         let is_decided = (due_at..due_at.after(DRAW_CANCEL_DELAY)).contains(&shard.now);
         if waiting_count(id) > 0 && (is_decided || draw.progress.phase == DrawPhase::Allocating) {
@@ -144,7 +148,8 @@ fn replace_mode(shard: &mut Shard, group: &GroupId, product: StorageSlot, mode: 
             done_at: None,
         })),
     };
-    // Earlier waitlist entries would get units without passing the new queue or draw.
+    // Drop the group's waitlists. Otherwise their buyers would get units without passing through the new
+    // queue or draw.
     shard.waitlists_of_group(product).into_iter().for_each(|id| shard.drop_list(id));
     shard.create_list(product, kind);
 }

@@ -1,6 +1,5 @@
-//! A queue: the waiting room of a group of products. A buyer's entry is called a place. An admission lets a
-//! buyer reserve for a limited time, and normally takes one of the queue's `max_active` admission slots.
-//! Those are unrelated to the type [`StorageSlot`], which is a record's storage index.
+//! A queue: the waiting room of a product group. The queue admits buyers in order. An admitted buyer may
+//! reserve for a limited time, and normally takes one of the queue's `max_active` admission slots.
 
 use super::commands::{EntryPosition, JoinPlan};
 use super::{IMMEDIATELY, conflict_refusal};
@@ -17,8 +16,9 @@ use crate::types::waiting_lists::{
 };
 use crate::types::{BuyerId, GroupId, InvalidField, Refusal, UnixMillis};
 
-/// How far the admission schedule may lag behind the clock, which bounds a burst of admissions. Batches are
-/// some milliseconds apart, so a high rate needs several admissions in each batch.
+/// How far the admission schedule may lag behind the clock. This limit bounds a burst of admissions. Some lag
+/// is needed because command batches are milliseconds apart, so a high rate needs several admissions in each
+/// batch.
 const RATE_TOLERANCE_US: u64 = 100_000;
 
 impl Shard {
@@ -51,7 +51,8 @@ impl Shard {
             .is_some_and(|first| PriorityTier::Early.contains_key(first.key))
     }
 
-    /// Frees the admission slot, if any, of the entry stored at `slot`. Call it before the admission ends.
+    /// Frees the admission slot, if any, of the queue entry at storage index `slot`. Call this before the
+    /// admission ends.
     pub(super) fn release_admission_slot(&mut self, slot: StorageSlot) {
         let (entry, now) = (self.waiting_lists.entry(slot), self.now);
         if entry.has_admission_slot() {
@@ -71,8 +72,8 @@ pub(super) fn admission_interval_us(settings: &QueueSettings) -> u64 {
     settings.admit_per_minute.map_or(0, |rate| 60_000_000_u64.div_ceil(rate.max(1).into()))
 }
 
-/// Validates a request to join. A buyer whose admission expired gets a new place at the back. A buyer with
-/// the status `Done` keeps it, so that a page that joins on every load does not queue a finished buyer again.
+/// Validates a request to join. A buyer whose admission expired gets a new entry at the back. A buyer with
+/// the status `Done` stays done, so that a web page that joins on every load does not queue that buyer again.
 pub(super) fn plan_join(shard: &Shard, group: &GroupId, buyer: &BuyerId) -> Result<JoinPlan, Refusal> {
     let product = shard.any_product_of_group(group)?;
     let (id, queue) = shard.require_queue(product)?;
@@ -148,9 +149,10 @@ fn needs_seed(shard: &Shard, id: WaitingListId, queue: &QueueRecord) -> bool {
 enum QueueStep {
     Open,
     EndAdmission(StorageSlot),
-    /// Moves the first place to its random position.
+    /// Moves the first waiting entry to its random position. The value is the shuffle seed.
     Shuffle([u8; 16]),
-    /// Records that the group has sold out or ended, or that it is on sale again.
+    /// Records that the product group has sold out or its sale has ended (`true`), or that it is on sale
+    /// again.
     SetFinished(bool),
     Admit,
 }
@@ -186,8 +188,8 @@ fn next_step(shard: &Shard, list: &WaitingList, queue: &QueueRecord) -> Option<(
 
 pub(super) fn compute_schedule(shard: &Shard, list: &WaitingList, queue: &QueueRecord) -> ListSchedule {
     ListSchedule {
-        // Later than `IMMEDIATELY`, so that waitlist offers run first. An offer can take the free units or
-        // mark a place as done.
+        // Schedule the step later than `IMMEDIATELY`, so that waitlists run first. A waitlist can reserve the
+        // free units for its own buyers, which can also mark their queue entries as done.
         step_at: next_step(shard, list, queue).map(|(time, _)| time.max(UnixMillis(IMMEDIATELY.0 + 1))),
         purge_at: purge_time(shard, list.id, queue),
         needs_leader_command: needs_seed(shard, list.id, queue),
@@ -241,9 +243,9 @@ fn admit(shard: &mut Shard, id: WaitingListId, slot: StorageSlot, deadline: Unix
     });
 }
 
-/// Ends an admission whose time is up. A buyer with a hold has used the admission, and can still pay for the
-/// hold. If there is nothing to reserve, the buyer is not at fault and waits again at the same position. That
-/// happens because a single returned unit can cause many buyers to be admitted.
+/// Ends an admission whose time is up. A buyer who has an unpaid reservation has used the admission, and can
+/// still pay. If there is nothing to reserve, the buyer is not at fault and waits again at the same position.
+/// That case arises because a single returned unit can cause many buyers to be admitted.
 fn end_admission(shard: &mut Shard, slot: StorageSlot) {
     let place = shard.waiting_lists.entry(slot);
     let hash = hashing::hash_text(&shard.secret.unwrap_or_default(), &place.buyer);
@@ -266,7 +268,7 @@ fn end_admission(shard: &mut Shard, slot: StorageSlot) {
     }
 }
 
-/// If the hold was paid, ends the buyer's admission and frees its admission slot.
+/// If the reservation was paid, ends the buyer's admission and frees its admission slot.
 pub(super) fn on_hold_ended(shard: &mut Shard, reservation: StorageSlot) {
     let hold = shard.reservations.at(reservation);
     if hold.status == ReservationStatus::Paid {
@@ -274,7 +276,7 @@ pub(super) fn on_hold_ended(shard: &mut Shard, reservation: StorageSlot) {
     }
 }
 
-/// Marks the buyer's place as done if it has one of `statuses`.
+/// Marks the buyer's queue entry as done if it has one of `statuses`.
 pub(super) fn mark_entry_done(
     shard: &mut Shard,
     product: StorageSlot,

@@ -1,4 +1,4 @@
-//! Reads of queues, waitlists and draws (lotteries).
+//! Read-only views of a shard's waiting lists: waiting-room queues, product waitlists and lottery draws.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::types::waiting_lists::{
 use crate::types::{BuyerId, GroupId, ProductId, Refusal};
 
 impl Shard {
-    /// Returns a group's mode and lists. Cost: O(the group's waitlists).
+    /// Returns a product group's sale mode (open, queue or draw) and waiting lists. Cost: O(its waitlists).
     ///
     /// # Errors
     /// Returns [`Refusal::NotFound`] if the group has no products.
@@ -34,7 +34,8 @@ impl Shard {
     /// Returns a buyer's entry.
     ///
     /// # Errors
-    /// Returns [`Refusal::NotFound`] if there is none, and a conflict if the group has no such queue or draw.
+    /// Returns [`Refusal::NotFound`] if the buyer has no entry, and a conflict if the group has no such queue
+    /// or draw.
     pub fn buyer_entry(&self, name: &WaitingListName, buyer: &BuyerId) -> Result<EntryView, Refusal> {
         Ok(self.entry_view(self.waiting_lists.entry(self.find_named_entry(name, buyer)?)))
     }
@@ -87,8 +88,8 @@ impl Shard {
         self.find_entry(list, buyer).ok_or(Refusal::NotFound)
     }
 
-    /// Returns the mode and lists of the product's group. Returns `None` if the product's id starts with a
-    /// dot, because the group's name is then empty.
+    /// Returns the sale mode and lists of the product's group. A group's name is the part of a product id
+    /// before the first dot, so this returns `None` if the id starts with a dot.
     pub(super) fn waiting_lists_view(&self, product: StorageSlot) -> Option<WaitingListsView> {
         Some(WaitingListsView {
             group: GroupId::new(self.products.at(product).id.group()).ok()?,
@@ -170,7 +171,8 @@ impl Shard {
     }
 }
 
-/// A point-in-time copy of a draw. Taking it costs one pointer per 2,048 entries of the shard.
+/// A point-in-time copy of a draw. It shares storage pages with the shard, so taking it copies only one
+/// pointer per 2,048 list entries in the shard.
 pub struct DrawSnapshot {
     pub view: DrawView,
     stock: BTreeMap<ProductId, u64>,

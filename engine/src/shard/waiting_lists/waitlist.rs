@@ -1,6 +1,8 @@
-//! A product's waitlist: buyers who wait, in order, for units to become free. An offer is an ordinary hold
-//! that the shard creates for a waiting buyer. The product's group may also have a queue or a draw (lottery),
-//! which the waitlist must not bypass.
+//! A product's waitlist: buyers who wait, in order, for units to become free. When units are free, the shard
+//! makes an offer: it creates an ordinary hold (unpaid reservation) for a waiting buyer.
+//!
+//! The product may belong to a product group that is sold through a queue (waiting room) or a lottery draw.
+//! The waitlist must not let buyers bypass that queue or draw.
 
 use super::commands::{EntryPosition, JoinPlan};
 use super::{IMMEDIATELY, conflict_refusal, queue};
@@ -19,8 +21,9 @@ use crate::types::waiting_lists::{
 use crate::types::{BuyerId, ConflictState, DurationMillis, InvalidField, ProductId, Refusal, UnixMillis};
 
 impl Shard {
-    /// Returns the available units that no waitlist entry is about to get. The result differs from the
-    /// available stock only while there are more offers to make than fit in one batch.
+    /// Returns the available units that no waitlist entry is about to get. Offers are made as soon as units
+    /// are free, so the result differs from the available stock only while more offers are due than one batch
+    /// of commands can make.
     pub(in crate::shard) fn unclaimed_units(&self, product: StorageSlot) -> u64 {
         let available = self.products.at(product).stock.available;
         let waiting = self.waitlist_of(product).map(|id| &self.waiting_lists.index(id).waiting);
@@ -32,7 +35,7 @@ impl Shard {
         self.group_lists_of(product).into_iter().flat_map(|lists| lists.waitlists.values().copied()).collect()
     }
 
-    /// Counts the waiting entries on the waitlists of the product's group, except those of ended sales.
+    /// Counts the waiting entries on all waitlists of the product group. Skips products whose sale has ended.
     pub(super) fn waitlisted_count(&self, product: StorageSlot) -> u64 {
         let lists = self.waitlists_of_group(product).into_iter();
         let running = lists.filter(|&id| self.sale_ended_at(self.waiting_lists.list(id).product).is_none());
@@ -55,7 +58,7 @@ impl Shard {
         self.products.find(self.secret.as_ref().ok_or(Refusal::NotReady)?, product).ok_or(Refusal::NotFound)
     }
 
-    /// Refuses if the sale has ended, or if `quantity` would exceed the buyer's limits.
+    /// Refuses if the sale has ended, or if `quantity` would exceed the buyer's purchase limits.
     pub(super) fn check_can_buy(
         &self,
         product: StorageSlot,
@@ -72,7 +75,8 @@ impl Shard {
         self.buyers.find(hashing::hash_text(self.secret.as_ref()?, buyer), buyer)
     }
 
-    /// Returns the phase of the group's draw if it is not done yet. Until then, the waitlist makes no offers.
+    /// Returns the phase of the product group's draw, if that draw is not done yet. The waitlist makes no
+    /// offers until the draw is done.
     fn undecided_draw_phase(&self, product: StorageSlot) -> Option<DrawPhase> {
         self.draw_of(product).map(|(_, draw)| draw.progress.phase).filter(|&phase| phase < DrawPhase::Done)
     }
@@ -108,13 +112,14 @@ pub(super) fn plan_join(
     Ok(JoinPlan::New { list, product, position })
 }
 
-/// Returns the buyer's position on the waitlist, or refuses a buyer who would bypass the group's mode.
+/// Returns the position at which the buyer joins the waitlist. Refuses a buyer who would bypass the product
+/// group's queue or draw.
 fn waitlist_position(shard: &Shard, product: StorageSlot, buyer: &BuyerId) -> Result<EntryPosition, Refusal> {
     let at_end = Ok(EntryPosition::EndOfTier(PriorityTier::Last));
     if let Some((id, queue)) = shard.queue_of(product) {
         let is_sold_out = shard.queue_state(shard.waiting_lists.list(id), queue) == QueueState::SoldOut;
-        // Once an offer holds units, the queue is no longer in the state `SoldOut`. A waiting buyer must
-        // still be able to join if buyers from further back in the queue are already on the waitlist.
+        // Once an offer holds units, the queue is no longer in the state `SoldOut`. A buyer who waits in the
+        // queue must still be able to join the waitlist if buyers from further back are already on it.
         let would_be_overtaken = |key| {
             let waitlist = shard.waitlist_of(product).map(|id| &shard.waiting_lists.index(id).waiting);
             !PriorityTier::Early.contains_key(key)
@@ -125,7 +130,8 @@ fn waitlist_position(shard: &Shard, product: StorageSlot, buyer: &BuyerId) -> Re
             Some((EntryStatus::Waiting, key)) if is_sold_out || would_be_overtaken(key) => {
                 Ok(EntryPosition::AtSortKey(key))
             }
-            // These buyers have had their turn, and must not get returned units before those who still wait.
+            // These buyers have had their turn in the queue. They join at the end, so that they do not get
+            // freed units before the buyers who still wait.
             Some((EntryStatus::Done | EntryStatus::Expired, _))
                 if is_sold_out || shard.waiting_lists.index(id).waiting.len() == 0 =>
             {
@@ -154,8 +160,8 @@ pub(super) fn clear(shard: &mut Shard, product: &ProductId) -> Result<(), Refusa
     Ok(())
 }
 
-/// Returns the offered hold that is cancelled if the entry's buyer leaves. Refuses if the buyer is paying for
-/// that hold.
+/// Returns the offered hold that must be cancelled if the entry's buyer leaves the waitlist. Refuses if the
+/// buyer is paying for that hold.
 pub(super) fn offer_to_cancel(shard: &Shard, entry: StorageSlot) -> Result<Option<StorageSlot>, Refusal> {
     let entry = shard.waiting_lists.entry(entry);
     let offer = entry.ids().reservation.filter(|_| entry.status == EntryStatus::Offered);
@@ -198,8 +204,8 @@ pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: WaitingListId) -> boo
     if ctx.shard.check_can_buy(product, &buyer, quantity).is_err() {
         ctx.shard.end_entry(slot, EntryStatus::LimitReached);
     } else if let Some(hold) = ctx.reserve_for_entry(slot, EntryStatus::Offered, None) {
-        // The buyer has had a turn. Keeping the place in the queue would let them decline and rejoin at the
-        // front forever.
+        // The offer counts as the buyer's turn, so end their queue entry. With that entry, they could decline
+        // the offer and rejoin the waitlist at the front forever.
         queue::mark_entry_done(ctx.shard, product, &buyer, &[EntryStatus::Waiting, EntryStatus::Admitted]);
         on_hold_ended(ctx.shard, hold);
     }
@@ -207,8 +213,8 @@ pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: WaitingListId) -> boo
 }
 
 impl ApplyContext<'_> {
-    /// Reserves an entry's units, gives the entry `status` and emits its event. Returns the reservation, or
-    /// `None` if the product turned out to be inconsistent and was frozen.
+    /// Reserves an entry's units, sets the entry to `status` and emits an event about the entry. Returns the
+    /// reservation, or `None` if the product's state turned out to be inconsistent and it was taken off sale.
     pub(super) fn reserve_for_entry(
         &mut self,
         slot: StorageSlot,
@@ -231,7 +237,7 @@ impl ApplyContext<'_> {
     }
 }
 
-/// If this reservation was a waitlist offer and has ended, ends the offer's entry.
+/// If this reservation was a waitlist offer and has ended, ends the buyer's waitlist entry too.
 pub(super) fn on_hold_ended(shard: &mut Shard, reservation: StorageSlot) {
     let hold = shard.reservations.at(reservation);
     let status = match hold.status {

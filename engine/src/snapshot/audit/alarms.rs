@@ -54,8 +54,7 @@ impl OpenAlarms {
         self.refund_returned.append(other.refund_returned);
     }
 
-    /// Adds the order's alarms for a refund that failed after a restock and for an open dispute, if they
-    /// apply.
+    /// Adds one alarm if the order has an open dispute, and one if its refund failed after a restock.
     pub(super) fn add_order(&mut self, order: &Order, product: &ProductId) {
         let Some(charge) = &order.provider_payment else { return };
         let kinds = [
@@ -75,8 +74,8 @@ impl OpenAlarms {
 
     pub(super) fn add_saga(&mut self, saga: &Saga, product: &ProductId) {
         for (attempt, payment) in saga.enumerate() {
-            // The other kinds are reported from the order, which outlives the saga (the record of its payment
-            // attempts).
+            // `add_order` reports the other kinds of alarm, because an order is kept longer than its payment
+            // saga.
             let AlarmCounts { unsettled, compensating, capture_failed, .. } = payment.alarms();
             let kinds = [
                 (unsettled, &mut self.unsettled),

@@ -4,7 +4,8 @@ use bincode::{Decode, Encode};
 
 pub const CAPPED_LIST_MAX: usize = 100;
 
-/// A total count and the smallest [`CAPPED_LIST_MAX`] items, independent of insertion order.
+/// Counts all added items, but keeps only the smallest [`CAPPED_LIST_MAX`]. The result does not depend on the
+/// insertion order.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CappedList<T> {
     /// The total number of items added.

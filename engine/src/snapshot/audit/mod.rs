@@ -1,5 +1,5 @@
-//! The self-audit of one replica: checks each product's stock against a recount of its reservations and
-//! orders, and each order against its payment.
+//! Audits the state of one shard replica. The audit checks each product's stock against a recount of its
+//! reservations and orders. It also checks each order against its payment.
 
 mod alarms;
 mod capped_list;

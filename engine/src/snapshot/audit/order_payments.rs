@@ -1,6 +1,5 @@
-//! Checks that orders, charges and refunds are consistent with each other and with the payment sagas. A
-//! charge is an order's record of the provider payment that paid for it. A saga is the record of a
-//! reservation's payment attempts.
+//! Checks that orders, their payments and their refunds are consistent with each other and with the payment
+//! sagas. A saga is the record of a reservation's payment attempts.
 
 use std::collections::BTreeMap;
 
@@ -34,7 +33,7 @@ pub struct PaymentMismatch {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum MismatchKind {
-    /// An authorized or captured payment is not the charge of any order.
+    /// No order refers to a payment that is authorized or captured.
     MissingOrder,
     /// The order's capture status differs from the payment's, or the payment is missing.
     CaptureStatus,
@@ -66,8 +65,9 @@ impl PaymentAudit {
 }
 
 impl StateSnapshot {
-    /// Checks the orders of one product, or of all, against their charges and refunds, and lists the open
-    /// alarms. Cost: O(records), plus O(log n) for each of the n records with a provider payment.
+    /// Checks orders against their payments and refunds, and lists the open alarms. Checks all products if
+    /// `product` is `None`. Cost: O(records), plus O(log n) for each of the n records that have a payment at
+    /// the payment provider.
     pub fn audit_payments(&self, product: Option<&ProductId>) -> PaymentAudit {
         let is_selected =
             |slot: StorageSlot| product.is_none_or(|product| self.products.at(slot).id == *product);
@@ -99,7 +99,8 @@ impl StateSnapshot {
         audit
     }
 
-    /// Returns whether `payment` is authorized or captured, but is not the charge of the reservation's order.
+    /// Returns whether `payment` is authorized or captured, but the reservation has no order that refers to
+    /// it.
     fn lacks_order(&self, reservation: &Reservation, attempt: u8, payment: &PaymentAttempt) -> bool {
         let charge = self.order_of(reservation).and_then(|order| order.provider_payment.as_ref());
         let is_same_payment = |charge: &ProviderPayment| {
@@ -143,8 +144,8 @@ fn provider_payment_mismatches(
     checks.into_iter().filter_map(|(has_failed, kind)| has_failed.then_some(kind))
 }
 
-/// Returns whether a charge's capture status matches its payment attempt. Finished sagas are purged, so a
-/// missing saga is valid unless the capture is pending.
+/// Returns whether the capture status in an order's payment record matches the saga's payment attempt.
+/// Finished sagas are purged, so a missing saga is valid unless the capture is pending.
 fn capture_matches_saga(charge: &ProviderPayment, saga: Option<&Saga>) -> bool {
     let Some(saga) = saga else { return charge.capture != CaptureStatus::Pending };
     let stage = saga.get(charge.attempt).map(|payment| &payment.stage);
@@ -173,9 +174,10 @@ fn refund_mismatches(order: &Order, recounted: RefundSums) -> impl Iterator<Item
 
 /// Returns whether an order's refunds exceed the amount paid.
 ///
-/// If the payment was changed directly at the provider, pending refunds are ignored: they can exceed the
-/// remainder until the provider refuses them. Succeeded refunds can also be out of date until the payment has
-/// been read again.
+/// The check is looser if someone changed the payment directly at the payment provider. Pending refunds are
+/// then ignored, because they can exceed the refundable amount until the provider refuses them. The check
+/// also passes while the order waits for its payment to be read from the provider again, because the recorded
+/// amounts may be out of date.
 fn is_over_refunded(order: &Order, pending: u64) -> bool {
     match order.changes_at_provider() {
         None => order.refunded_amount.saturating_add(pending) > order.paid_amount(),

@@ -1,4 +1,4 @@
-//! Recounts the payments made through the payment provider, by status and amount.
+//! Counts and sums the payments in a shard snapshot that went through the payment provider.
 
 use bincode::{Decode, Encode};
 
@@ -9,13 +9,12 @@ use crate::types::Currency;
 use crate::types::archive::ArchiveFile;
 use crate::types::view::{AlarmCounts, CaptureStatus, RefundStatus, ReservationStatus};
 
-/// Counts and totals of provider payments. Payments that the shop collects itself, and their refunds, are
-/// excluded.
+/// Counts and totals of the payments made through the provider. Payments that the merchant collects directly
+/// are excluded, and so are their refunds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct PaymentStats {
     /// Orders that are authorized and await capture.
     pub pending_captures: u64,
-    /// Captured orders.
     pub captured_orders: u64,
     /// Orders whose capture failed.
     pub failed_captures: u64,
@@ -85,7 +84,8 @@ impl PaymentStats {
 }
 
 impl StateSnapshot {
-    /// Returns each product's statistics, at its index in `self.products`. Those indexes have no gaps.
+    /// Returns one `PaymentStats` per product. Product slots have no gaps, so a product's slot is also its
+    /// index in the result.
     pub(super) fn recount_payments(&self) -> Vec<PaymentStats> {
         let mut by_product = self.products.iter().map(|_| PaymentStats::default()).collect::<Vec<_>>();
         for (reservation, saga) in self.reservations_with_saga() {
@@ -113,14 +113,14 @@ impl StateSnapshot {
 /// Provider payment totals in one currency, for comparison with the provider's ledger.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PaymentTotals {
-    /// The currency. All amounts are in its minor units.
+    /// The currency. All amounts are in its smallest unit, such as cents.
     pub currency: Currency,
-    /// Authorized and awaiting capture.
+    /// The amount that is authorized and awaits capture.
     pub pending: u64,
     pub captured: u64,
-    /// Successfully refunded.
+    /// The amount that was successfully refunded.
     pub refunded: u64,
-    /// In refunds that are still pending.
+    /// The amount of the refunds that are still pending.
     pub refunding: u64,
 }
 

@@ -17,9 +17,9 @@ pub struct ProductAudit {
     pub lane: Extension<Option<Box<LaneView>>>,
     /// The recorded stock counters.
     pub stock: Stock,
-    /// Units in reservations that are held or being paid.
+    /// Units in reservations that are still active: awaiting payment, or with a payment in progress.
     pub counted_held: u64,
-    /// Units in orders that were neither returned nor restocked.
+    /// Units in orders, excluding the units that were put back on sale by a return or a refund.
     pub counted_sold: u64,
     pub order_count: u64,
     pub frozen: bool,
@@ -38,8 +38,8 @@ impl ProductAudit {
 }
 
 impl StateSnapshot {
-    /// Recounts one product, or all products in id order. Cost: O(records), plus O(log n) for each of the n
-    /// records with a provider payment.
+    /// Recounts `product`, or all products in id order if it is `None`. Takes time linear in the number of
+    /// reservations and orders, plus O(log n) for each of the n that were paid through the payment provider.
     pub fn audit_stock(&self, product: Option<&ProductId>) -> Vec<ProductAudit> {
         let audits = self.products.iter().map(|product| ProductAudit {
             product: product.id.clone(),
@@ -63,8 +63,9 @@ impl StateSnapshot {
         audits
     }
 
-    /// Adds the totals of the archive files, which hold the orders of finished sales, to `audits`, which must
-    /// be in id order. The node checks each file against its totals.
+    /// Adds the orders of finished sales to `audits`, which must be in id order. Those orders are in archive
+    /// files, so this uses the totals recorded for each file. The node verifies the files against those
+    /// totals separately.
     fn add_archived_totals(&self, audits: &mut [ProductAudit]) {
         for file in self.archive.files() {
             let Ok(index) = audits.binary_search_by(|audit| audit.product.cmp(&file.product)) else {
@@ -77,7 +78,8 @@ impl StateSnapshot {
         }
     }
 
-    /// `audits[i]` is for the product stored at index `i`. Products are never removed, so there are no gaps.
+    /// Adds each active reservation and each order to its product's audit. `audits[i]` must belong to the
+    /// product stored at index `i`. Products are never removed, so the indexes have no gaps.
     fn recount_units(&self, audits: &mut [ProductAudit]) {
         for reservation in self.reservations.iter().filter(|reservation| reservation.status.is_live()) {
             let audit = &mut audits[reservation.product as usize];

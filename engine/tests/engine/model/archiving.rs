@@ -1,5 +1,5 @@
-//! Plays the node's part in archiving orders and erasing buyers: builds those commands, and compares the
-//! resulting state with the model. "History" in this module's names means archiving and erasure.
+//! The part of the model-based test that archives orders and erases buyers. It builds the commands that a
+//! node would send, and compares the shard's resulting state with the reference model.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,19 +15,20 @@ use super::steps::nth_newest;
 use crate::archive_files::FakeArchiveFiles;
 use crate::fixtures::snapshot_contains;
 
-/// An archiving or erasure action. The `u8` selects the target. The `u64` is the number of archive
-/// generations (changes to the archive) by which the command is out of date.
+/// An archiving or erasure action. A `u8` selects the order, file or buyer to act on. A `u64` makes the
+/// command stale by that many generations; the archive's generation increases with each change.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ArchivingAction {
     /// Groups the orders that can be archived now into files, and archives one of those files.
     Archive(u8, u64),
-    /// Archives the orders of the previous `Archive` as they were then, in the current generation.
+    /// Archives the previous `Archive` action's orders again, with their old contents but the current
+    /// generation.
     RetryArchive,
     Restore(u8),
     /// Restores an order from a file version and position that were seen earlier and may be outdated.
     RestoreFromEarlier(u8),
     Rewrite(u8, u64),
-    /// Erases a buyer, or for `None`, the placeholder that stands for all erased buyers.
+    /// Erases a buyer. `None` targets the placeholder id that replaces the ids of erased buyers.
     Erase(Option<u8>),
 }
 
@@ -96,8 +97,8 @@ impl ArchivingDriver {
         }
     }
 
-    /// Compares the archive, buyers, statistics and audit with the model. `is_reloaded` says whether `shard`
-    /// was just loaded from a snapshot, and so reports all statistics again.
+    /// Compares the shard's archive, buyers, statistics and stock audit with the model. `is_reloaded` means
+    /// that `shard` was just loaded from a snapshot, so it reports every product's statistics as changed.
     pub(crate) fn compare(
         &mut self,
         model: &ModelShard,
@@ -137,7 +138,7 @@ impl ArchivingDriver {
     }
 }
 
-/// Checks that `order` is in memory, with the same refunds in the same sequence.
+/// Checks that `shard` has `order` in memory, and lists the same refunds for it in the same sequence.
 pub(crate) fn compare_refund_list(order: &ArchivedOrder, shard: &Shard) -> CheckResult {
     let listed = shard.query(&Query::Refunds { order: order.id(), after: None, limit: 100 });
     check_eq("refunds in memory and in a file", &listed, &Ok(ShardResponse::Refunds(order.refund_views())))
@@ -174,7 +175,7 @@ fn compare_buyers(model: &ModelShard, shard: &Shard) -> CheckResult {
         expected.sort_unstable();
         listed.sort_unstable();
         check_eq("orders of a buyer", &expected, &listed)?;
-        // With its length prefix, a short id is unlikely to occur in a hash.
+        // Search for the id with its length prefix, because a short id alone could occur by chance in a hash.
         let is_stored =
             !model.references_buyer(&buyer) && snapshot_contains(shard, &codec::encode(&buyer)[1..]);
         if is_stored { Err(format!("the snapshot still names {buyer}")) } else { Ok(()) }

@@ -1,4 +1,4 @@
-//! Compares the observable state of the model and the engine.
+//! Compares the observable state of the engine with that of the reference model.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,12 @@ use super::reference::ModelShard;
 use super::replicas::{CheckResult, check_eq};
 use crate::fixtures::with_payment_amount;
 
-/// The maximum number of live reservations listed in a refusal.
+/// The maximum number of the buyer's live reservations that a `LimitReached` refusal lists.
 const LISTED_HOLDS_MAX: usize = 20;
 
-/// The views after the previous step.
+/// The views (query results) of all records after the previous test step, used to detect what changed.
 #[derive(Default)]
 pub(crate) struct PreviousViews {
-    /// Whether version 2 of the state machine's rules was active.
     is_state_machine_v2: bool,
     products: BTreeMap<ProductId, ProductView>,
     reservations: BTreeMap<ReservationId, ReservationView>,
@@ -98,9 +97,10 @@ impl PreviousViews {
             let view = model.order_view(id);
             let response = shard.query(&Query::Order(id, Some(view.buyer.clone())));
             check_eq("order", &Ok(ShardResponse::Order(Box::new(view.clone()))), &response)?;
-            // Ignore the changes that produce no order event: a new product SKU (shown by an order without
-            // its own SKU), a corrected captured amount, and the `returned_units` count that appears when rules
-            // version 2 is activated.
+            // Ignore three changes that produce no order event:
+            // - The product's SKU changed, and the order shows it because the order has no SKU of its own.
+            // - The captured amount was corrected.
+            // - `returned_units` appeared, because state machine version 2 was activated.
             let before = self.orders.get(&id).map(|before| OrderView {
                 sku: view.sku.clone(),
                 uncaptured_amount: view.uncaptured_amount,
@@ -143,8 +143,12 @@ impl PreviousViews {
     }
 }
 
-/// Compares the pending syncs (reads of an order's payment from the provider), the amounts of payment tasks,
-/// the orders' alarms, the shard's compare-and-set register and the cursors into the provider's events.
+/// Compares the following between the model and the engine:
+/// - the orders whose payment is due to be read again from the payment provider;
+/// - the amounts of the pending payment tasks;
+/// - the numbers of orders that need an operator's attention;
+/// - the shard's compare-and-set value;
+/// - each provider account's position in the provider's event list.
 fn compare_provider_state(model: &ModelShard, shard: &Shard) -> CheckResult {
     let mut syncs = Vec::new();
     for task in shard.payment_tasks(None).flat_map(|saga| saga.tasks) {
@@ -175,8 +179,8 @@ fn compare_provider_state(model: &ModelShard, shard: &Shard) -> CheckResult {
     })
 }
 
-/// Removes from an outcome the details that the model does not predict: the stock version, and the order and
-/// selection of the listed live reservations.
+/// Removes from an outcome the details that the model does not predict. These are the stock version, and
+/// which live reservations a `LimitReached` refusal lists in which order.
 pub(crate) fn normalize_outcome(actual: &Outcome, expected: &Outcome) -> Outcome {
     match actual {
         Outcome::Done(actual) => Outcome::Done(normalize_done(actual)),
@@ -200,7 +204,7 @@ pub(crate) fn normalize_outcome(actual: &Outcome, expected: &Outcome) -> Outcome
     }
 }
 
-/// Removes the stock version from a response, and makes the amount of its payment explicit.
+/// Removes the stock version from a response, and fills in its payment's amount if that is omitted.
 pub(crate) fn normalize_response(mut response: ShardResponse) -> ShardResponse {
     match &mut response {
         ShardResponse::Product(product, _) => product.stock.version = 0,

@@ -1,4 +1,5 @@
-//! Counts the situations that a run reaches, to verify that the random sequences cover the state space.
+//! Counts the situations that the model-based test reaches, to verify that its random commands cover the
+//! state space.
 
 use std::collections::BTreeMap;
 use std::iter::Sum;
@@ -11,16 +12,17 @@ use super::reference::{ModelShard, Request};
 /// Hit counts by label.
 #[derive(Default)]
 pub(crate) struct Coverage {
-    /// The number of random commands, excluding each case's setup.
+    /// The number of random commands, excluding the commands that set up each test case.
     pub(crate) command_count: u64,
     pub(crate) counts: BTreeMap<String, u64>,
-    /// The payment stage and provider result of the report being applied, as a coverage label.
+    /// If the current command reports a payment provider's result, a label made of the payment's stage and
+    /// that result.
     transition_label: Option<String>,
 }
 
 impl Coverage {
-    /// Records the state before a request is applied, including the stage of the payment that a report refers
-    /// to.
+    /// Records the situation before `request` is applied. If the request reports a payment provider's result,
+    /// this includes the payment's current stage.
     pub(crate) fn record_before(&mut self, model: &ModelShard, request: &Request) {
         if model.next_timeout().is_some_and(|(at, _)| at.0 == model.now.0 + 1) {
             self.record_hit("one millisecond before a timeout".into());

@@ -1,4 +1,4 @@
-//! Generates edits of holds, and builds their commands.
+//! Generates random edits of unpaid reservations for property tests, and converts them to commands.
 
 use engine::{
     AmountLimits, BuyerId, ChargeKind, ChargeLine, Command, EditReservation, Metadata, MetadataPatch,
@@ -12,9 +12,9 @@ use super::reference::ModelShard;
 
 #[derive(Clone, Debug)]
 pub(crate) struct EditSpec {
-    /// The edit without its target and deadline.
+    /// The edit. `to_command` fills in its reservation id, buyer and expiry time.
     edit: EditReservation,
-    /// The new deadline in milliseconds after the reservation's creation.
+    /// The new expiry time, in milliseconds after the reservation's creation.
     hold_ms: Option<u64>,
 }
 
@@ -54,7 +54,8 @@ pub(crate) fn edit_spec() -> impl Strategy<Value = EditSpec> {
         .prop_map(|(is_from_buyer, quantity, metadata, hold_ms, charges, provider_limits)| {
             let edit = EditReservation {
                 is_from_buyer,
-                // Imitates the endpoint for a buyer's contact details, which sends metadata and no limits.
+                // Some edits imitate the HTTP endpoint that saves a buyer's contact details. That endpoint
+                // sends metadata and no `provider_limits`.
                 is_contact_details: metadata.is_some() && provider_limits.is_none(),
                 quantity,
                 metadata,

@@ -1,4 +1,4 @@
-//! The products and buyers that the sequences use, addressed by number.
+//! The products and buyers of the randomized model tests. Test steps refer to them by number.
 
 use engine::{BuyerId, DurationMillis, Metadata, ProductDetails, ProductId, ShardId};
 
@@ -6,20 +6,20 @@ use crate::fixtures::parse_valid;
 
 pub(crate) const SHARD: ShardId = ShardId(0);
 
-/// The product ids: three products of one group (the third is paid through the provider), a free product, a
-/// provider-paid product, and a product that exists only if a random move creates it.
+/// The three `shoe` products at the start form one product group, and `slot` is free. `shoe.44` and `card`
+/// are paid through the payment provider. `shoe.45` exists only if a random test step creates it.
 const PRODUCTS: [&str; 6] = ["shoe.42", "shoe.43", "shoe.44", "slot", "card", "shoe.45"];
-/// The buyer ids. Only sequences with queues, waitlists or draws (lotteries) use the last two buyers.
+/// Only tests with queues, waitlists or lottery draws use the last two buyers.
 const BUYERS: [&str; BUYER_COUNT as usize] = ["alice", "bob", "carol", "dora", "erin", "frank"];
 pub(crate) const BUYER_COUNT: u8 = 6;
 
-/// The first id number used by random moves. The setup uses lower ones.
+/// The first number from which random test steps build ids. Test setup uses lower numbers.
 pub(crate) const FIRST_STEP_ID: u64 = 100;
 
-/// The products created by the setup.
+/// The numbers of the products that exist before the first random test step.
 pub(crate) const INITIAL_PRODUCTS: [u8; 5] = [0, 1, 2, 3, 4];
-/// Extra products for `Setup::LargeGroup`. The engine stores a buyer's per-product counts differently above
-/// eight products.
+/// The numbers of the extra products for `Setup::LargeGroup`. They test the separate representation that the
+/// engine uses once a buyer has counts for more than eight products.
 pub(crate) const LARGE_GROUP_PRODUCTS: std::ops::Range<u8> = 6..18;
 
 pub(crate) fn product_id(number: u8) -> ProductId {
@@ -42,8 +42,9 @@ pub(crate) fn metadata(key_count: u8) -> Metadata {
         .expect("valid metadata")
 }
 
-/// Returns the product details fixture with this number. Fixtures 3 and higher enable the waitlist. The
-/// waitlist's offer duration is too long for most products in fixture 5, and too short in fixture 6.
+/// Returns the product details with this number. Numbers 3 and higher enable the waitlist. `offer_duration`
+/// is the time that a waitlisted buyer gets to pay. With number 5 it is too long for most products, and with
+/// number 6 it is too short.
 pub(crate) fn details(number: u8) -> ProductDetails {
     ProductDetails {
         sku: (number > 0).then(|| parse_valid(&format!("SKU {number}"))),
@@ -58,7 +59,7 @@ pub(crate) fn details(number: u8) -> ProductDetails {
     }
 }
 
-/// Extracts the number from an id's random bits.
+/// Returns the number that a test stored in the random bits of an id.
 pub(crate) fn id_number(random: u64) -> u64 {
     random & 0x3fff_ffff_ffff_ffff
 }

@@ -1,4 +1,4 @@
-//! Generates random sequences of moves. A move is one test step: an optional wait, then a command.
+//! Generates random sequences of test steps. Each step is an optional wait followed by a command.
 
 use engine::command::{StatusChange, StockChange};
 use proptest::option;
@@ -14,14 +14,14 @@ use super::steps::{
 };
 use super::syncs::sync_spec;
 
-/// Generates sequences of `average_len` moves on average.
+/// Generates sequences of `average_len` steps on average.
 pub(crate) fn steps(average_len: usize, pace: TimePace) -> impl Strategy<Value = Vec<TestStep>> {
     prop::collection::vec(one_step(wait(pace), action(pace)), 1..2 * average_len)
 }
 
-/// Generates a sale with many orders and refunds, followed by weeks in which products are archived, orders
-/// move to files and back, and buyers are erased. These sequences are separate, because such long time jumps
-/// would leave few payments in progress in the ordinary sequences.
+/// Generates a sale with many orders and refunds, followed by weeks of simulated time. In those weeks,
+/// products and orders are archived, orders are restored, and buyers are erased. [`steps`] jumps ahead by
+/// days far less often, because few payments stay in progress across such a jump.
 pub(crate) fn archiving_steps() -> impl Strategy<Value = Vec<TestStep>> {
     let purchase =
         || reserve_spec().prop_map(|spec| Action::Reserve(ReserveSpec { order_immediately: true, ..spec }));
@@ -140,8 +140,7 @@ pub(crate) fn action(pace: TimePace) -> impl Strategy<Value = Action> {
     ]
 }
 
-/// Generates the commands on holds and orders that need state machine version 2 (the second version of the state
-/// machine).
+/// Generates commands that need state machine version 2. Most of them act on reservations and orders.
 fn checkout_action() -> impl Strategy<Value = Action> {
     prop_oneof![
         12 => (target_choice(), caller(), edit_spec()).prop_map(|(pick, sender, spec)| Action::Edit(pick, sender, spec)),
@@ -155,7 +154,8 @@ fn checkout_action() -> impl Strategy<Value = Action> {
     ]
 }
 
-/// Picks payment parameters: one of two plain cards, all options with the right total, or a wrong total.
+/// Picks a code for the payment parameters. 0 and 1 are plain cards, 2 sets every optional field and expects
+/// the right total, and 3 expects a wrong total.
 fn card_choice() -> impl Strategy<Value = u8> {
     prop_oneof![16 => 0..2_u8, 2 => Just(2), 1 => Just(3)]
 }
@@ -242,12 +242,12 @@ pub(crate) fn reserve_spec() -> impl Strategy<Value = ReserveSpec> {
         )
 }
 
-/// Picks a product, usually a provider-paid product and rarely an unknown product.
+/// Picks a product number. Most picks are paid through the payment provider, and a few name an unknown
+/// product.
 fn product() -> impl Strategy<Value = u8> {
     select(vec![0, 0, 1, 1, 1, 2, 2, 2, 3, 4, 4, 4, 4, 5])
 }
 
-/// Picks a product to reserve, which may be in the large group.
 fn product_to_reserve() -> impl Strategy<Value = u8> {
     prop_oneof![3 => product(), 2 => fixtures::LARGE_GROUP_PRODUCTS]
 }
@@ -277,7 +277,8 @@ fn id_choice() -> impl Strategy<Value = IdChoice> {
     prop_oneof![12 => Just(IdChoice::Fresh), 1 => (0..6_u8).prop_map(IdChoice::Reused)]
 }
 
-/// Picks a payment's order id. Reuses ids more often than `id`, so that two payments compete for one order.
+/// Picks the id of the order that a payment creates. It reuses ids more often than [`id_choice`] does, so
+/// that two payments sometimes compete for one order id.
 fn payment_order_id() -> impl Strategy<Value = IdChoice> {
     prop_oneof![5 => Just(IdChoice::Fresh), 2 => (0..4_u8).prop_map(IdChoice::Reused)]
 }

@@ -1,21 +1,23 @@
 //! Model-based test: compares the engine with a simple, independent reference model.
 //!
-//! Random sequences over a few products, buyers and keys run on the model (`reference`) and on two replicas.
-//! The first replica applies one command at a time and is randomly replaced by its own snapshot. After each
-//! command, its outcome, response, stock, views, deadlines and events must match the model, and its hash must
-//! survive a snapshot round trip. The second replica applies the same commands in larger batches and must
-//! produce the same outcomes, events and hash.
+//! Random command sequences run on the model (`reference`) and on two replicas of the engine. They use only a
+//! few products, buyers and idempotency keys. The first replica applies one command at a time, and is
+//! restored from its own snapshot at random points. After each command, the replica's outcome, response,
+//! stock, query results, deadlines and events must match the model, and its state hash must survive a
+//! snapshot round trip. The second replica applies the same commands in larger batches and must produce the
+//! same outcomes, events and hash.
 //!
-//! A second, smaller run archives orders and erases buyers. It also compares the archive, the statistics and
-//! the audit after each command, and checks that the snapshot contains a buyer's id only while the model
-//! still needs it.
+//! A second, smaller test also archives orders and erases buyers' personal data. After each command, it
+//! compares the archive, the sales statistics and the engine's self-audit too. It checks that the snapshot
+//! contains a buyer's id only while the model still needs that id.
 //!
-//! A third run mixes the same moves (test steps) with queues, waitlists and draws (lotteries) over scarce
-//! stock. It also compares every buyer's entries, the events that announce them, and the leader's tasks.
+//! A third test adds queues, waitlists and lottery draws over scarce stock. It also compares every buyer's
+//! entries in those lists, the events about the entries, and the list work that waits for the leader.
 //!
 //! Runs are deterministic. `MODEL_SEED=7` runs one seed, `MODEL_CASES=10000` sets the number of seeds, and
 //! both together run that many from the given seed. A failure prints its seed and a trace of the shrunk
-//! sequence. `required_coverage.rs` lists the situations that a run with `FLASHSALE_FULL=1` must reach.
+//! sequence. `FLASHSALE_FULL=1` selects a full run, which uses many more seeds and must reach the situations
+//! listed in `required_coverage.rs`.
 
 mod archiving;
 mod compare;
@@ -50,13 +52,13 @@ use steps::TimePace;
 
 use crate::fixtures::env_number;
 
-/// The number of sequences in a full run and in a default run, and their average length.
+/// The number of command sequences that the main test runs in a full run and in a default run.
 const FULL_CASES: u64 = 4_600;
 const SHORT_CASES: u64 = 200;
 const STEPS_PER_CASE: usize = 200;
 /// The minimum number of random commands in a full run.
 const COMMANDS_MIN: u64 = 200_000;
-/// The number of sequences that archive and erase, in a full run and in a default run.
+/// The number of sequences that archive orders and erase buyers, in a full run and in a default run.
 const FULL_ARCHIVE_CASES: u64 = 800;
 const SHORT_ARCHIVE_CASES: u64 = 25;
 /// The number of sequences with queues, waitlists and draws, in a full run and in a default run.

@@ -1,5 +1,6 @@
-//! Builds the payment provider's events, and task reports (the results of calls to the provider). Most are
-//! valid for the current state.
+//! Builds payment commands for the model-based test: webhook events from the payment provider, and task
+//! reports (the results of calls to the provider). Most of the commands are valid in the model's current
+//! state.
 
 use engine::command::ProviderEvent;
 use engine::saga::{PaymentTaskReport, ProviderResult};
@@ -35,7 +36,8 @@ pub(crate) fn build_task_report(
     let is_overdue =
         record_and_payment.is_some_and(|(record, payment)| model.now >= payment.pay_by(record.release_by()));
     let payment = record_and_payment.map(|(_, payment)| payment);
-    // One buyer in three is slow at 3-D Secure, which leaves time to abandon the payment or to time it out.
+    // For one reservation in three, simulate a buyer who is slow at 3-D Secure. Other commands then have time
+    // to abandon the payment, or it times out.
     let waits_for_buyer = id_number(reservation.random_bits()).is_multiple_of(3)
         && payment.is_some_and(|payment| {
             matches!(payment.stage, PaymentStage::Created | PaymentStage::RequiresAction)
@@ -43,8 +45,8 @@ pub(crate) fn build_task_report(
     let is_created = payment.is_some_and(|payment| payment.stage == PaymentStage::Created);
     let is_order_id_taken = payment.is_some_and(|payment| model.orders.contains_key(&payment.order));
     let result = match choice {
-        // The first two arms force rare cases: a captured payment that cannot become an order, and a payment
-        // that is processing.
+        // The first two arms force rare cases: a payment is captured although its order id is already taken,
+        // or the provider reports that a payment is still processing.
         ResultChoice::Advancing(0)
             if is_created && is_order_id_taken && id_number(reservation.random_bits()) % 2 == 1 =>
         {
@@ -80,12 +82,13 @@ fn advances_payment(payment: &PaymentAttempt, result: &ProviderResult) -> bool {
     }
 }
 
-/// Returns the candidate results, ordered so that the first result that advances a payment attempt leads
-/// towards success.
+/// Returns the results that a call to the provider could have. The order matters: among the results that
+/// would advance a given payment, the first one leads towards success.
 fn candidate_results(reservation: ReservationId, attempt: u8) -> Vec<ProviderResult> {
     let number = id_number(reservation.random_bits());
     let intent = format!("pi-{number}-{attempt}");
-    // Some payments start without a stated window, and some have a window that ordinary waits exceed.
+    // Vary the payment window (the time that the buyer has to authorize). It can be absent, long, or so short
+    // that the test's usual time steps exceed it.
     let window =
         ProviderResult::StartedWithWindow(DurationMillis(if number % 4 == 1 { 300_000 } else { 1_000 }));
     let (first_start, second_start) = if number.is_multiple_of(4) {
@@ -117,8 +120,8 @@ fn candidate_results(reservation: ReservationId, attempt: u8) -> Vec<ProviderRes
     ]
 }
 
-/// Builds a report on a refund. Unless `is_matching`, the report has the wrong payment attempt number (one
-/// too high).
+/// Builds the result of a provider call for a refund. If `is_matching` is false, the payment attempt number
+/// is deliberately one too high.
 pub(crate) fn build_refund_report(
     pick: TargetChoice,
     choice: u8,
@@ -126,7 +129,8 @@ pub(crate) fn build_refund_report(
     model: &ModelShard,
 ) -> Command {
     let (refund, reservation, attempt) = pick_refund(pick, model);
-    // Most reports would otherwise end a refund before it can be reduced.
+    // If the refund's amount can still be reduced, often force `RefundReduced` (index 6). Otherwise another
+    // result would usually finish the refund first.
     let is_reducible = model.refunds.get(&refund).is_some_and(|refund| {
         refund.requested_remainder == Some(refund.amount) && refund.provider_id.is_none()
     });
@@ -151,7 +155,7 @@ pub(crate) fn build_refund_report(
     })
 }
 
-/// Returns the provider's id for the first or the second request of a refund.
+/// Returns the id that the provider assigns when `refund` is sent to it for the first or the second time.
 pub(crate) fn provider_refund_id(refund: RefundId, is_second: bool) -> ProviderRefundId {
     parse_valid(&format!("re-{}-{}", id_number(refund.random_bits()), 1 + u8::from(is_second)))
 }
@@ -183,12 +187,13 @@ pub(crate) fn build_refund_event(
     Command::ProviderEvent(ProviderEvent { event, reservation, intent: None, refund: Some(refund) })
 }
 
-/// Picks a refund, usually a provider refund, and returns it with its reservation and payment attempt.
+/// Picks a refund and returns it with its reservation and payment attempt number. Usually only orders that
+/// were paid through the provider are considered.
 fn pick_refund(pick: TargetChoice, model: &ModelShard) -> (RefundId, ReservationId, u8) {
     let order_payment = |id: &RefundId| &model.orders[&model.refunds[id].order].payment;
     let is_provider_refund = |id: &RefundId| matches!(order_payment(id), OrderPayment::Provider { .. });
     let wants_any = matches!(pick, TargetChoice::Any(nth) if nth % 8 == 0);
-    // Refunds made directly at the provider have no tasks, and the provider's events lack their ids.
+    // Skip refunds made in the provider's dashboard: no task report or webhook event carries their ids.
     let own = model.refunds.keys().copied().filter(|id| !model.refunds[id].is_made_at_provider);
     let refunds = own.filter(|id| wants_any || is_provider_refund(id)).collect::<Vec<_>>();
     let Some(id) = pick_from(&refunds, pick) else {

@@ -1,5 +1,6 @@
-//! Two replicas of one shard. The first applies one command at a time and is sometimes reloaded from its
-//! snapshot. The second applies the same commands in larger batches and never restarts.
+//! Two replicas of one shard, which must always agree. The first, `unbatched`, applies commands as they
+//! arrive and is sometimes reloaded from its snapshot. The second, `batched`, applies the same commands in
+//! larger batches and never restarts.
 
 use engine::{Batch, IdempotencyFingerprint, Proposal, Shard, UnixMillis};
 
@@ -13,10 +14,10 @@ pub(crate) type CheckResult = Result<(), String>;
 pub(crate) struct Replicas {
     pub(crate) unbatched: Shard,
     batched: Shard,
-    /// The commands that only the first replica has applied. They share one time and one rules (state
-    /// machine) version.
+    /// The commands that only the first replica has applied. They all have the same time and state machine
+    /// version.
     pending_batch: Option<Batch>,
-    /// The first replica's results for `pending`.
+    /// The first replica's results for `pending_batch`.
     pending_results: ApplyOutput,
 }
 
@@ -53,7 +54,8 @@ impl Replicas {
         let proposals = requests.iter().map(to_proposal).collect::<Vec<_>>();
         let applied =
             apply(&mut self.unbatched, Batch { now, state_machine_version, proposals: proposals.clone() });
-        // A deadline that is already due would make the leader propose batches without end.
+        // A leader proposes a batch whenever a timer deadline is due. If a deadline were still due after the
+        // batch, the leader would propose batches forever.
         if let Some(deadline) = self.unbatched.next_deadline().filter(|&deadline| deadline <= time) {
             return Err(format!("the next deadline, {deadline:?}, is not after the batch at {time:?}"));
         }
@@ -125,7 +127,7 @@ pub(crate) fn check_eq<T: PartialEq + std::fmt::Debug>(
 
 fn apply(shard: &mut Shard, batch: Batch) -> ApplyOutput {
     let applied = apply_batch(shard, &batch);
-    // Drain the change lists. They are not part of the replicated state and are not checked here.
+    // Drain the shard's lists of changed products and tasks. They are not replicated, and not checked here.
     let _ = (shard.take_changed_products(), shard.take_changed_tasks());
     applied
 }

@@ -1,4 +1,5 @@
-//! The situations that a full run must reach for its result to be meaningful.
+//! Lists the situations that the randomized model tests must reach in a full run (`FLASHSALE_FULL=1`). A test
+//! fails if its random commands reach one of them too rarely.
 
 use super::coverage::Coverage;
 
@@ -159,7 +160,8 @@ const OUTCOMES: &[(&str, &str)] = &[
     ("ProviderEvent refused", "NotReady, TooLate, NotFound, KeyReused"),
 ];
 
-/// The transition table in `engine/src/shard/saga/mod.rs`: every provider result in every stage.
+/// The rows and columns of the payment transition table in `engine/src/shard/saga/mod.rs`. Every result from
+/// the payment provider must occur in every payment stage.
 const STAGES: &str = "Queued, Started, Created, Processing, RequiresAction, Authorized, Captured, Cancelling, Declined, \
     Unsettled, Compensating, Closed";
 const PROVIDER_RESULTS: &str = "Started, Created, Rejected, ActionRequired, Processing, Authorized, Declined, Cancelled, Captured, \
@@ -223,7 +225,7 @@ const EDGE_CASES: &[&str] = &[
     "timeout: Paying, no attempt, final",
 ];
 
-/// Like [`OUTCOMES`] and [`EDGE_CASES`], for the run that archives orders and erases buyers.
+/// The situations required of the test that archives orders and erases buyers.
 const ARCHIVE_SITUATIONS: &[(&str, &str)] = &[
     ("ArchiveOrders", "done Internal, refused TooLate, refused KeyReused, refused Conflict ArchiveChanged"),
     ("RestoreOrder", "done Internal, refused TooLate, refused KeyReused, refused Conflict ArchiveChanged"),
@@ -243,7 +245,7 @@ const ARCHIVE_SITUATIONS: &[(&str, &str)] = &[
     ("group limit counts", "an archived order"),
 ];
 
-/// Like [`ARCHIVE_SITUATIONS`], for the run with queues, waitlists and draws (lotteries).
+/// The situations required of the test with queues, waitlists and lottery draws.
 const WAITING_LIST_SITUATIONS: &[(&str, &str)] = &[
     ("SetMode Open", "done WaitingLists, refused BuyersWaiting"),
     ("SetMode Queue", "done WaitingLists, refused BuyersWaiting, refused Invalid MaxActive"),

@@ -1,4 +1,6 @@
-//! Turns moves into commands by resolving their targets against the model's current state.
+//! Turns the randomly generated actions of the model-based test into engine commands. An action describes its
+//! target abstractly, such as "the newest held reservation". This module finds that target in the reference
+//! model's current state.
 
 use engine::command::{
     AbandonCheckout, AbandonPayment, AdjustStock, Cancel, CasRegister, ChangeGroup, ChangeStatus,
@@ -23,7 +25,8 @@ use crate::fixtures::{
     adjustment_id, cancel, order_id, parse_valid, refund_id, reservation_id, return_id, sale_terms, usd,
 };
 
-/// The requests sent and the ids issued so far.
+/// Builds commands from actions, and remembers the requests and ids so far so that later actions can reuse
+/// them.
 #[derive(Default)]
 pub(crate) struct ActionResolver {
     pub(crate) sent_requests: Vec<Request>,
@@ -382,8 +385,9 @@ pub(crate) fn initial_terms(product: &str) -> SaleTerms {
     }
 }
 
-/// Returns the scope of `key` for `command`, or `None` for a `KeyChoice::Own` on a command that has no route here.
-/// Commands for queues, waitlists and draws (`Command::WaitingList`) never have a key.
+/// Returns the idempotency scope (caller, route and key) with which `command` is sent. Returns `None` for
+/// queue, waitlist and lottery commands, which never have a key. Also returns `None` if `key` is
+/// `KeyChoice::Own` and `route` has no route for the command.
 pub(crate) fn idempotency_scope(command: &Command, key: KeyChoice) -> Option<IdempotencyScope> {
     let (principal, route, key) = match key {
         _ if matches!(command, Command::WaitingList(_)) => return None,
@@ -433,8 +437,8 @@ fn route(command: &Command) -> Option<String> {
         }
         Command::ReturnUnits(units) => format!("POST /v1/orders/{}/returns", units.order),
         Command::SyncOrder(order) => format!("POST /v1/orders/{order}/sync"),
-        // Internal commands have no route, and the commands for stock that is split over shards are not
-        // modelled. Catalog edits use shared keys only.
+        // The other commands need no route. They are internal, or concern stock split across shards (which
+        // the model omits), or are product edits that this test sends only with `KeyChoice::Shared`.
         _ => return None,
     };
     Some(route)

@@ -1,4 +1,4 @@
-//! Runs one sequence on the model and the engine in lockstep, and shrinks a failing sequence.
+//! Runs a test case on the engine and on a reference model in lockstep, and shrinks a failing case.
 
 use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -19,7 +19,7 @@ use crate::fixtures::{
     ApplyOutput, INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, put_product, reserve_one_unit,
 };
 
-/// A setup and the sequence of moves that follows it.
+/// An initial state and the steps to run from it.
 #[derive(Clone, Debug)]
 pub(crate) struct TestCase {
     pub(crate) setup: Setup,
@@ -33,16 +33,16 @@ pub(crate) enum Setup {
     Sale,
     /// Like `Sale`, and one buyer is close to the idempotency key limit.
     NearKeyLimit,
-    /// Like `Sale`, and one buyer holds a unit of most products in a large group.
+    /// Like `Sale`, and one buyer has reserved a unit of most products in a large product group.
     LargeGroup,
-    /// Like `Sale`, with version 2 of the state machine's rules active and two products whose buyers can edit
-    /// their holds.
+    /// Like `Sale`, with state machine version 2 active. Two products allow buyers to edit their
+    /// reservations.
     StateMachineV2,
-    /// Like `StateMachineV2`, with two units of each product, and waitlists.
+    /// Like `StateMachineV2`, but each product has a waitlist and only two units of stock.
     ScarceStock,
 }
 
-/// The number of keys that `Setup::NearKeyLimit` uses: two below the per-buyer limit.
+/// The number of idempotency keys that `Setup::NearKeyLimit` uses: two below the per-buyer limit.
 const SETUP_KEY_COUNT: u64 = 998;
 
 pub(crate) struct LockstepRunner<'a> {
@@ -50,13 +50,13 @@ pub(crate) struct LockstepRunner<'a> {
     replicas: Replicas,
     resolver: ActionResolver,
     previous_views: PreviousViews,
-    /// The checker for archived orders and erased buyers. It is set only for sequences that archive or erase,
-    /// because its checks recount the whole state.
+    /// Builds and checks the commands that archive orders or erase buyers. It is set only for cases with such
+    /// commands, because its checks are slow: they recount the whole state.
     archiving: Option<ArchivingDriver>,
     /// The engine's first result for each idempotency key.
     first_results: Vec<(IdempotencyScope, CommandSuccess)>,
     coverage: &'a RefCell<Coverage>,
-    /// A readable log of the steps, recorded only if set.
+    /// A readable log of the steps. Set it to `Some` to turn recording on.
     pub(crate) trace: Option<Vec<String>>,
 }
 
@@ -129,7 +129,7 @@ impl<'a> LockstepRunner<'a> {
         Ok(())
     }
 
-    /// Reserves most products of the large group for one buyer.
+    /// Makes one buyer reserve most products of `fixtures::LARGE_GROUP_PRODUCTS`.
     fn reserve_large_group(&mut self) -> CheckResult {
         for number in fixtures::LARGE_GROUP_PRODUCTS.skip(1) {
             let reserve = reserve_one_unit(u64::from(number), &fixtures::product_id(number), "alice");
@@ -138,7 +138,8 @@ impl<'a> LockstepRunner<'a> {
         Ok(())
     }
 
-    /// Uses up one buyer's keys by cancelling the same hold repeatedly, each time with a new key.
+    /// Uses up nearly all of one buyer's idempotency keys by cancelling the same reservation repeatedly, each
+    /// time with a new key.
     fn use_up_keys(&mut self) -> CheckResult {
         let reserve = reserve_one_unit(1, &fixtures::product_id(0), "alice");
         let reservation = reserve.reservation;
@@ -166,9 +167,12 @@ impl<'a> LockstepRunner<'a> {
         if step.ends_batch { self.replicas.flush_pending_batch() } else { Ok(()) }
     }
 
-    /// Advances the model's time. The passing of time can create waitlist offers, and the model copies their
-    /// ids from the engine's events. So once a queue, waitlist or draw (lottery) exists, the first replica
-    /// gets an empty batch here. The second replica still gets the new time together with the next command.
+    /// Advances the model's time to `now`.
+    ///
+    /// As time passes, the engine can create reservations for buyers on a waitlist. The model must copy their
+    /// ids from the engine's events. So once a queue, waitlist or lottery draw exists, this method also
+    /// applies an empty batch to `Replicas::unbatched` to get those events. The other replica gets the new
+    /// time with the next command.
     fn advance_time(&mut self, now: UnixMillis) -> CheckResult {
         if self.model.waiting_lists.created_count == 0 || now <= self.model.now {
             self.model.advance_time(now);
@@ -295,8 +299,8 @@ impl<'a> LockstepRunner<'a> {
                 self.previous_views.sync_with_model(&self.model);
             }
             (Command::EraseBuyer(_), Outcome::Done(_)) => {
-                // After an erasure, replays return redacted results. The model has those, so forget the
-                // originals.
+                // After a buyer is erased, the engine replays redacted results, which differ from the first
+                // results. Forget the first results; replays are still compared with the model.
                 self.first_results.clear();
                 self.previous_views.sync_with_model(&self.model);
             }
@@ -346,8 +350,8 @@ fn setup_request(command: Command, state_machine_version: u16) -> Request {
     Request { now: START_TIME, state_machine_version, command, key: None, not_after: UnixMillis::NEVER }
 }
 
-/// Removes every move that the failure does not need. Proptest can leave such moves behind, because it tries
-/// to remove moves before it simplifies the remaining ones.
+/// Removes every step that the failure does not need. Proptest can leave such steps behind, because it tries
+/// to remove steps before it simplifies the remaining ones.
 pub(crate) fn shrink(mut case: TestCase) -> TestCase {
     let mut size = case.steps.len() / 2;
     while size > 0 {

@@ -1,5 +1,6 @@
-//! The moves (steps) of a random test sequence. A move selects its targets by position instead of by id, so a
-//! sequence stays meaningful when shrinking removes parts of it.
+//! The steps of a random test sequence, which runs on two replicas of a shard and on a reference model. A
+//! step selects its targets by position instead of by id, so a sequence stays meaningful when shrinking
+//! removes parts of it.
 
 use engine::command::{StatusChange, StockChange};
 use engine::{OrderId, ReservationId};
@@ -21,9 +22,9 @@ pub(crate) struct TestStep {
     pub(crate) deadline_ms: Option<i64>,
     /// The batch's state machine version, if it differs from the active version.
     pub(crate) state_machine_version: Option<u16>,
-    /// Whether the second replica's batch ends after this move.
+    /// Whether the second replica, which applies several steps per batch, ends its batch after this step.
     pub(crate) ends_batch: bool,
-    /// Whether the first replica is then reloaded from its snapshot.
+    /// Whether the first replica is reloaded from its snapshot after this step.
     pub(crate) reloads_replica: bool,
 }
 
@@ -47,7 +48,7 @@ pub(crate) enum DeadlineKind {
     SaleWindow,
     /// An idempotency record expires.
     KeyExpiry,
-    /// A final reservation is purged.
+    /// A paid, expired or cancelled reservation is deleted.
     Purge,
     /// A queue or draw (lottery) changes, or the public random value that decides a draw is due.
     WaitingList,
@@ -88,19 +89,19 @@ pub(crate) enum Caller {
 pub(crate) enum Action {
     InitShard,
     UpgradeStateMachine(u16),
-    /// Changes a product. With `Fixed(true)` the command requires the current revision, and with `Fixed(false)`
+    /// Changes a product. With `Some(true)` the command requires the current revision, and with `Some(false)`
     /// a wrong revision.
     PutProduct(u8, TermsChange, Option<bool>),
     Pause(u8),
     Resume(u8),
     Archive(u8),
     Adjust(u8, i64),
-    /// Like `PutProduct`, plus the number of the details fixture (0 is none) and a pause flag.
+    /// Like `PutProduct`, plus the number of a fixture with product details (0 is none) and a pause flag.
     SaveProduct(u8, TermsChange, Option<bool>, u8, Option<bool>),
     /// Pauses, resumes or archives a product. The command requires the current revision if the flag is true,
     /// and a wrong revision otherwise.
     ChangeStatus(u8, StatusChange, bool),
-    /// Changes a product's group: the pause flag, and the opening and closing times in milliseconds from now.
+    /// Changes a product group: the pause flag, and the opening and closing times in milliseconds from now.
     ChangeGroup(u8, Option<bool>, Option<i64>, Option<Option<i64>>),
     /// Changes a product's stock. The flags, if set, say whether the sold-count and revision preconditions
     /// match.
@@ -117,7 +118,8 @@ pub(crate) enum Action {
     /// Reports a provider result for a payment attempt, by default the last attempt. An index wraps around,
     /// except that 7 selects a nonexistent attempt. The `u64` is the last provider event seen.
     Report(TargetChoice, Option<u8>, u64, ResultChoice),
-    /// Reports on a refund. The flag says whether the report names the right payment attempt.
+    /// Reports a provider result for a refund. The flag says whether the report names the right payment
+    /// attempt.
     ReportRefund(TargetChoice, u8, bool),
     /// Delivers the webhook event with this number. The flag, if set, says whether the event names the first
     /// payment attempt's intent or an unknown intent.
@@ -131,7 +133,7 @@ pub(crate) enum Action {
     SyncOrder(TargetChoice),
     PaymentChanged(TargetChoice, u8),
     ReportSync(TargetChoice, SyncSpec),
-    /// Moves the cursor into a provider account's events to this many milliseconds before now.
+    /// Sets the position in a provider account's event list to this many milliseconds before now.
     AdvanceCursor(&'static str, u64),
     /// Writes this byte to the shard's compare-and-set register. The `u64` is added to the current version to
     /// give the version of the write.
@@ -170,7 +172,7 @@ pub(crate) enum TermsChange {
     /// Milliseconds from now.
     Opens(i64),
     Closes(Option<i64>),
-    /// 0 is external, 1 is no payment, 2 is provider.
+    /// The payment mode: 0 is payment outside flashsale, 1 is no payment, 2 is the payment provider.
     Mode(u8),
     Lanes(u16),
 }
@@ -210,7 +212,7 @@ pub(crate) enum PastRequest {
 pub(crate) enum TimePace {
     /// Frequent time jumps and a balanced mix of actions.
     Fast,
-    /// Few time jumps and more reports, so that payments can finish.
+    /// Few time jumps and more results from the payment provider, so that payments can finish.
     Slow,
 }
 

@@ -1,5 +1,5 @@
-//! Generates the moves that make the engine read an order's payment at the provider (a sync), and the reports
-//! of those reads.
+//! Generates commands that test payment syncs. A sync reads an order's captured amount, refunds and disputes
+//! from the payment provider. One command requests a sync, and another reports its result.
 
 use engine::command::PaymentChanged;
 use engine::saga::{ObservedPayment, ObservedRefund, PaymentTaskReport, ProviderResult};
@@ -15,17 +15,17 @@ use super::reference::{ModelShard, Order, OrderPayment};
 use super::steps::{TargetChoice, pick_order};
 use crate::fixtures::{START_TIME, parse_valid, reservation_id};
 
-/// What a read finds. It need not be a possible history of the payment.
+/// The generated result of a sync. It may describe a state that no real payment could reach.
 #[derive(Clone, Debug)]
 pub(crate) struct SyncSpec {
-    /// The number of the order's latest requests that the read does not cover.
+    /// How many of the order's latest sync requests count as arriving after this sync started.
     uncovered_request_count: u64,
-    /// The captured amount, if it differs from the recorded one.
+    /// The captured amount to report. `None` reports the amount that the order records.
     captured_amount: Option<u64>,
-    /// For each refund that the shop requested, newest first: its status, and whether the provider's refund
-    /// comes from a second request with the original amount.
+    /// One item per refund that the engine requested, newest first. `None` omits the refund. The flag says
+    /// whether the provider reports it under a second refund id, with the amount first requested.
     own_refunds: Vec<Option<(RefundStatus, bool)>>,
-    /// For each of [`PROVIDER_MADE_REFUND_AMOUNTS`], the status of a refund of that amount made directly at the provider.
+    /// One status per amount in [`PROVIDER_MADE_REFUND_AMOUNTS`]. `None` omits the refund of that amount.
     provider_made_refunds: Vec<Option<RefundStatus>>,
     disputes: Vec<Option<&'static str>>,
 }
@@ -114,8 +114,8 @@ fn observed_refunds(order: OrderId, spec: &SyncSpec, model: &ModelShard) -> Vec<
         model.refunds.iter().rev().filter(|(_, refund)| refund.order == order && !refund.is_made_at_provider);
     let own = recorded.zip(&spec.own_refunds).filter_map(|((&id, refund), choice)| {
         let (status, is_second) = (*choice)?;
-        // Only a reduced refund can have a different amount at the provider. Invert the flag for such a
-        // refund, so that it usually comes from the second request.
+        // The two amounts differ only if the engine reduced the refund because less remained to refund. The
+        // generated flag is usually false, so invert it for such a refund to test that case often.
         let is_second =
             is_second != refund.requested_remainder.is_some_and(|original| original != refund.amount);
         let amount = refund.requested_remainder.filter(|_| is_second).unwrap_or(refund.amount);

@@ -1,4 +1,4 @@
-//! Formats the steps of a failing sequence for debugging.
+//! Formats the commands of a failed model-based test, and their outcomes, for debugging.
 
 use engine::saga::PaymentTaskReport;
 use engine::waiting_lists::{JoinRequest, WaitingListCommand};
@@ -34,7 +34,7 @@ pub(crate) fn format_step(request: &Request, outcome: &Outcome, reloads: bool) -
     format!("{line}\n    {result}{}", if reloads { "\n    reloaded from its snapshot" } else { "" })
 }
 
-/// Formats a batch without commands.
+/// Formats a step that only advances the time, by applying a batch without commands.
 pub(crate) fn format_empty_batch(now: UnixMillis) -> String {
     format!("{} empty batch", format_time(now))
 }
@@ -78,8 +78,8 @@ fn format_success(done: &CommandSuccess) -> String {
     }
 }
 
-/// Formats sale terms, omitting the opening time, closing time and number of lanes (shards that share the
-/// stock) if they are the defaults.
+/// Formats sale terms. Omits the opening time, closing time and lane count (the number of shards that share
+/// the stock) if they have their default values.
 fn format_terms(terms: &SaleTerms) -> String {
     let mut text = format!("{} for {}, by {:?}", terms.stock, terms.price, terms.payment_mode);
     text.push_str(&format!(
@@ -98,7 +98,7 @@ fn format_terms(terms: &SaleTerms) -> String {
     text
 }
 
-/// Formats a time relative to the start of the sequence.
+/// Formats a time as seconds since [`START_TIME`].
 fn format_time(at: UnixMillis) -> String {
     let millis = i128::from(at.0) - i128::from(START_TIME.0);
     format!("{}.{:03} s", millis.div_euclid(1_000), millis.rem_euclid(1_000))

@@ -1,7 +1,8 @@
-//! Compares the queues, waitlists and draws (lotteries) of the model and the engine.
+//! Checks that the engine and the reference model agree on queues, waitlists and lottery draws.
 //!
-//! Every buyer's status and position must match in every list, so a lost, duplicated or overtaken place is a
-//! mismatch. The events must match too, so each admission, offer, win and loss happens once and in order.
+//! Every buyer's status and position must match in every list, which detects a lost, duplicated or overtaken
+//! entry. The events must match too, so each queue admission, waitlist offer of units, lottery win and
+//! lottery loss happens once and in order.
 
 use std::collections::BTreeSet;
 
@@ -63,12 +64,13 @@ fn compare_entries(group: &GroupId, model: &ModelShard, shard: &Shard) -> CheckR
     Ok(())
 }
 
-/// The answer that a leader would give to a queue, waitlist or draw command without appending it to the log,
-/// and the state hash before the command.
+/// A leader can answer some queue, waitlist and lottery commands without appending them to the log. This
+/// holds such an answer, and the shard's state hash before the command.
 pub(crate) struct UnloggedResponse(Result<ShardResponse, Refusal>, u64);
 
 impl UnloggedResponse {
-    /// Returns `None` if the request's batch would also advance the time.
+    /// Returns `None` unless the request is such a command. Also returns `None` if applying the request would
+    /// advance the shard's clock.
     pub(crate) fn for_request(request: &Request, shard: &Shard) -> Option<UnloggedResponse> {
         let Command::WaitingList(command) = &request.command else { return None };
         let answer = shard.answer_without_log_entry(command).filter(|_| request.now <= shard.now())?;

@@ -1,8 +1,8 @@
-//! Generates sequences of moves (random test steps) with queues, waitlists and draws (lotteries), and builds
-//! their commands.
+//! Generates random sequences of test steps for queues, waitlists and lottery draws, and builds their
+//! commands.
 //!
-//! A sequence concentrates on one product group and one mode (open, queue or draw). With moves spread evenly,
-//! few lists would get long enough for their order to matter, and few draws would finish.
+//! Each sequence concentrates on one product group and one sale mode (open, queue or draw). If the steps were
+//! spread evenly, few lists would get long enough for their order to matter, and few draws would finish.
 
 use engine::command::StockChange;
 use engine::waiting_lists::{
@@ -27,31 +27,34 @@ use crate::fixtures::parse_valid;
 
 const DAY_MS: u64 = 86_400_000;
 
-/// An action on the product with this number, or on its group. Times are in milliseconds from now.
+/// An action on the test product with this number, or on its product group. Times are in milliseconds from
+/// now.
 #[derive(Clone, Debug)]
 pub(crate) struct WaitingListAction(u8, ActionKind);
 
 #[derive(Clone, Debug)]
 enum ActionKind {
-    /// The flag is `force`.
+    /// The flag forces the change even if it discards waiting buyers.
     SetMode(ModeSpec, bool),
     ChangeQueue(QueuePatch),
     Admit(Vec<Option<u8>>, Option<i64>),
     ClearWaitlist,
-    /// A buyer of `None` is the placeholder for erased buyers.
+    /// The field is the buyer's number. `None` stands for the placeholder id of erased buyers.
     JoinQueue(Option<u8>),
     JoinWaitlist(u8, u32),
-    /// The last number determines the ticket.
+    /// The fields are the buyer's number, the quantity, and the byte that fills the lottery ticket.
     EnterDraw(u8, u32, u8),
     /// Removes the n-th entry from the end, counting the entries of all lists.
     LeaveEntry(u8),
-    /// Leaves one of the three kinds of list, whether or not the buyer is in it.
+    /// The fields are the buyer's number and the list (0: queue, 1: waitlist, 2: draw). The buyer need not be
+    /// in that list.
     Leave(u8, u8),
-    /// Does the leader's next task. The numbers determine the random values, and how many entries to decide.
+    /// Sends the next command that the shard's leader owes a list, such as a shuffle. The fields are a random
+    /// seed and the maximum number of draw entries to decide.
     RunLeaderTask(u8, usize),
-    /// Sends one of the leader's four commands at any time, as a deposed leader might. The fields are the
-    /// command's number in [`leader_command`], whether it targets the wrong list, and the `start` and
-    /// `entries` of an `AllocateDraw`.
+    /// Sends a command that only the leader sends, but at an arbitrary time, as a deposed leader might. The
+    /// fields are the command's number in [`leader_command`], whether it targets the wrong list, and the
+    /// `start` and `entries` of an `AllocateDraw`.
     StaleLeaderCommand(u8, bool, u32, Vec<u32>),
 }
 
@@ -59,7 +62,8 @@ enum ActionKind {
 enum ModeSpec {
     Open,
     Queue(QueueSettings, Option<i64>),
-    /// Without `closes`, it repeats the closing time and the randomness beacon round of the current draw.
+    /// If `closes_in_ms` is `None`, the group's current draw supplies the closing time and the round of the
+    /// public randomness beacon.
     Draw {
         opens_in_ms: Option<i64>,
         closes_in_ms: Option<i64>,
@@ -190,7 +194,8 @@ fn leader_command(
     }
 }
 
-/// Joins the product's waitlist, so that a move is not wasted when the leader has nothing to do.
+/// Builds a command to join the product's waitlist, so that a test step is not wasted when the leader has no
+/// task.
 fn fallback_join(product: u8, random: u8, model: &ModelShard) -> WaitingListCommand {
     let product = fixtures::product_id(product);
     let available = if model.products.contains_key(&product) { model.available_units(&product) } else { 0 };
@@ -198,7 +203,7 @@ fn fallback_join(product: u8, random: u8, model: &ModelShard) -> WaitingListComm
     WaitingListCommand::Join(fixtures::buyer_id(random), JoinRequest::Waitlist { product, quantity })
 }
 
-/// Gives a reservation request to a buyer whom the product's queue has admitted, if there is one.
+/// Returns `spec` with its buyer replaced by a buyer whom the product's queue has admitted, if there is one.
 pub(crate) fn assign_admitted_buyer(spec: &ReserveSpec, model: &ModelShard) -> ReserveSpec {
     let queue = model.queue(fixtures::product_id(spec.product).group());
     let is_admitted = |&buyer: &u8| {
@@ -208,9 +213,11 @@ pub(crate) fn assign_admitted_buyer(spec: &ReserveSpec, model: &ModelShard) -> R
     ReserveSpec { buyer: buyer.unwrap_or(spec.buyer), ..spec.clone() }
 }
 
-/// Generates a sale in one mode. In some sequences, weeks with archiving and erasure follow.
+/// Generates the steps of a sale in one sale mode. Some sequences continue for weeks of simulated time, in
+/// which orders are archived and buyers are erased.
 pub(crate) fn waiting_list_steps() -> impl Strategy<Value = Vec<TestStep>> {
-    // The products to use: all or two of a group of three, the free product, or a provider-paid product.
+    // The product numbers: 0 to 2 form one product group, 3 is free, and 4 is paid through the payment
+    // provider.
     let products = select(vec![&[0_u8, 0, 1, 2][..], &[0, 1], &[3], &[3], &[4]]);
     let mode = select(vec![
         SaleModeKind::Open,
@@ -223,7 +230,8 @@ pub(crate) fn waiting_list_steps() -> impl Strategy<Value = Vec<TestStep>> {
         let product = prop_oneof![30 => select(products), 1 => 0..6_u8].boxed();
         let first = mode_spec(mode)
             .prop_map(move |spec| WaitingListAction(products[0], ActionKind::SetMode(spec, false)));
-        // Buyers who arrive together give the shuffle and the draw something to decide.
+        // Several buyers join at the same instant, so that a queue shuffle or a lottery draw has entries to
+        // order.
         let arrival = (select(products), 0..BUYER_COUNT, 1..3_u32, any::<u8>()).prop_map(
             move |(product, buyer, quantity, random)| {
                 let kind = match mode {
@@ -388,7 +396,7 @@ fn queue_patch() -> impl Strategy<Value = QueuePatch> {
         })
 }
 
-/// Picks a valid value, and sometimes an invalid one.
+/// Usually picks one of `valid`, and occasionally one of `invalid`.
 fn mostly_valid<T: Clone + std::fmt::Debug>(
     valid: &'static [T],
     invalid: &'static [T],

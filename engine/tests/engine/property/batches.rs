@@ -18,12 +18,12 @@ use crate::fixtures::{
     START_TIME, adjustment_id, order_id, parse_valid, refund_id, reservation_id, return_id, sale_terms,
 };
 
-/// A batch time and its commands.
+/// A batch of commands, and the time at which it is applied.
 #[derive(Clone, Debug)]
 pub(crate) struct TestBatch {
     pub(crate) now: UnixMillis,
     pub(crate) requests: Vec<Request>,
-    /// Whether one replica is reloaded from its snapshot before the batch.
+    /// Whether the test reloads one of its replicas from a snapshot before it applies this batch.
     pub(crate) reload: bool,
 }
 
@@ -35,8 +35,8 @@ pub(crate) struct Request {
     pub(crate) not_after: UnixMillis,
 }
 
-/// Generates fewer than `max_len` batches. Time usually advances a little, but sometimes jumps by a hold
-/// duration or a day, or goes backwards.
+/// Generates fewer than `max_len` batches. Time usually advances a little between batches. Sometimes it goes
+/// backwards, or jumps by a reservation's lifetime or by a day.
 pub(crate) fn batches(max_len: usize) -> impl Strategy<Value = Vec<TestBatch>> {
     let step = prop_oneof![
         4 => Just(0_i64),
@@ -157,8 +157,8 @@ fn pay() -> impl Strategy<Value = Command> {
     })
 }
 
-/// Generates reports regardless of the payment's stage, weighted towards the first payment attempt and the
-/// success path.
+/// Generates commands that report the result of a call to the payment provider, whether or not the result
+/// fits the payment's current stage. Most are successes for the first payment attempt.
 fn report() -> impl Strategy<Value = Command> {
     let code = || parse_valid("no");
     let provider_refund = || parse_valid("re-1");

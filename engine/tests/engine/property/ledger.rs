@@ -1,4 +1,4 @@
-//! The provider's record of one payment, and an executor that runs the engine's tasks against it.
+//! A fake payment provider that tracks a single payment and executes the engine's payment tasks.
 
 use engine::saga::{ObservedPayment, ObservedRefund, PaymentTask, PaymentTaskStep, ProviderResult};
 use engine::view::{Dispute, RefundStatus};
@@ -6,7 +6,6 @@ use engine::{ProviderRefundId, RefundId};
 
 use crate::fixtures::{START_TIME, parse_valid};
 
-/// The payment's total.
 pub(crate) const PAYMENT_TOTAL: u64 = 2_000;
 
 #[derive(Debug, Default)]
@@ -14,7 +13,8 @@ pub(crate) struct ProviderLedger {
     pub(crate) captured_amount: Option<u64>,
     pub(crate) refunds: Vec<ObservedRefund>,
     pub(crate) disputes: Vec<Dispute>,
-    /// One event per change to a refund or dispute, with the engine's refund id from the metadata.
+    /// One event for each change to a refund or dispute. An event holds the engine's id of the refund, or
+    /// `None` for a dispute or a refund that the engine did not request.
     pub(crate) events: Vec<Option<RefundId>>,
 }
 
@@ -48,7 +48,7 @@ impl ProviderLedger {
         }
     }
 
-    /// Gives the open dispute this status, or opens a dispute if none is open.
+    /// Sets the open dispute's status to `status`. If no dispute is open, opens one, up to three in total.
     pub(crate) fn open_or_update_dispute(&mut self, status: &str) {
         let (Some(amount), count) = (self.captured_amount, self.disputes.len()) else { return };
         match self.disputes.last_mut() {
@@ -96,8 +96,8 @@ impl ProviderLedger {
         vec![result]
     }
 
-    /// Sends a refund request to the provider. Its idempotency key consists of the refund's id and amount. A
-    /// refusal is not stored under that key, so a repeated request can succeed after the first was refused.
+    /// Handles a refund request, whose idempotency key consists of the refund's id and amount. A refusal is
+    /// not stored under that key, so a repeated request can succeed after the first was refused.
     fn create_refund(
         &mut self,
         id: RefundId,

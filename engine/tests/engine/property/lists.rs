@@ -1,4 +1,5 @@
-//! Oracle for lists: compares them with individual queries for every id seen in an event.
+//! Test oracle for the reservation and order lists. It queries every id seen in an event individually, and
+//! compares the results with the lists.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Property tests over random commands at random times.
+//! Property tests that apply random commands to a shard at random times.
 //!
 //! A failure prints the shrunk sequence and saves its seed in `regressions.txt`. Set
 //! `PROPTEST_CASES` to run more cases.
@@ -39,8 +39,8 @@ proptest! {
     #![proptest_config(config())]
 
     /// Four replicas apply the same commands: in batches, one by one, with occasional snapshot reloads, and
-    /// without collecting events. They must agree on outcomes, events and hashes. The stock must add up, and
-    /// the incrementally updated lists must match the state.
+    /// without collecting events. They must agree on outcomes, events and hashes. The stock must match a
+    /// recount from the events, and the lists of reservations and orders must match the shard's state.
     #[test]
     fn replicas_agree_and_stock_is_conserved(batches in batches(80)) {
         let (mut batched, mut single, mut loaded) = (Replica::new(), Replica::new(), Replica::new());
@@ -105,9 +105,9 @@ proptest! {
         }
     }
 
-    /// Payments fail at random, reports are lost, delayed or duplicated, and a former leader still runs
-    /// outdated payment tasks. Units are still never oversold. Once the provider recovers, every saga
-    /// finishes and no buyer is charged without an order.
+    /// Payments fail at random, their results reach the shard late, twice or never, and a former leader still
+    /// runs outdated payment tasks. Units must never be oversold. Once the payment provider recovers, every
+    /// saga must finish, and no buyer may be charged without an order.
     #[test]
     fn sagas_finish_and_match_provider_balances(actions in actions(250)) {
         let mut simulation = SagaSimulation::new();
@@ -120,9 +120,10 @@ proptest! {
         simulation.check_balances()?;
     }
 
-    /// A payment is partially captured, refunded and disputed at the provider, while the shop refunds it too.
-    /// Events and reports are lost, repeated, stale and reordered. The audit stays clean and no refund is
-    /// counted twice. Once everything is delivered, the order's amounts match the provider's ledger.
+    /// A payment is partially captured, refunded and disputed at the payment provider, while the merchant
+    /// also refunds it through this server. The provider's events and call results are lost, repeated, stale
+    /// and reordered. The shard's invariants must hold, and no refund may be counted twice. Once everything
+    /// is delivered, the order's amounts must match the provider's ledger.
     #[test]
     fn order_converges_to_the_provider_ledger(steps in provider_side_changes::steps(120)) {
         let mut simulation = OrderSimulation::new();
@@ -136,7 +137,7 @@ proptest! {
     }
 }
 
-/// Guards against the saga property passing vacuously because no order is ever created.
+/// Checks that the random actions create orders. Otherwise the saga property test above would pass vacuously.
 #[test]
 fn saga_strategy_produces_orders() {
     use proptest::strategy::{Strategy, ValueTree};

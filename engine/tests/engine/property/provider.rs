@@ -19,7 +19,8 @@ pub(crate) enum IntentStatus {
     Cancelled,
 }
 
-/// The provider's ledger. Requests with the same idempotency key take effect once.
+/// The payment intents and refunds that the fake provider has recorded. Requests with the same idempotency
+/// key take effect once.
 #[derive(Default)]
 pub(crate) struct FakeProvider {
     pub(crate) intents: BTreeMap<IntentId, (IntentStatus, u64)>,
@@ -28,8 +29,8 @@ pub(crate) struct FakeProvider {
 }
 
 impl FakeProvider {
-    /// Executes a task and returns the report that the server would propose. The random `roll` selects the
-    /// result; 0 is success.
+    /// Executes a payment task and returns the report that a real node would submit to the shard. The random
+    /// `roll` selects the result; 0 is success.
     pub(crate) fn execute(&mut self, task: &PaymentTask, roll: u8) -> PaymentTaskReport {
         let result = match &task.step {
             PaymentTaskStep::Start if task.intent_options.is_some() => {
@@ -197,7 +198,8 @@ impl FakeProvider {
         *refund.2.get_or_insert(roll % 6 == 2)
     }
 
-    /// Returns whether the bank has returned a succeeded refund.
+    /// Uses `roll` to decide whether the bank sends back a refund that had succeeded, which makes the refund
+    /// fail. Returns whether the refund has failed.
     fn decide_bank_return(&mut self, provider_refund: &ProviderRefundId, roll: u8) -> bool {
         let key = provider_refund.strip_prefix("re-").expect("the id was issued by this provider");
         let refund = self.refunds.get_mut(key).expect("the refund exists");

@@ -1,4 +1,5 @@
-//! Simulates one order whose payment also changes at the provider: in its dashboard, or at the buyer's bank.
+//! Simulates one order whose payment is also changed from outside this server: in the payment provider's
+//! dashboard, or by the buyer's bank.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,20 +28,21 @@ pub(crate) enum Step {
     /// Makes one of the provider's refunds succeed or fail.
     SettleRefund(Index, RefundStatus),
     Dispute(&'static str),
-    /// The shop refunds an amount or the rest, and may ask for a restock.
+    /// Requests a refund through this server's API. The fields are the amount (`None` for all that remains)
+    /// and whether to restock the units.
     Refund(Option<u64>, bool),
     Return,
     SyncOrder,
     DeliverEvent(Index),
     /// Runs a pending task (a call to the provider). If `is_stale`, runs any past task instead, as an earlier
-    /// leader would. A new refund gets `status`.
+    /// leader would. A new refund gets `status`. If `is_reported`, the shard gets the results at once.
     Execute {
         task: Index,
         is_stale: bool,
         status: RefundStatus,
         is_reported: bool,
     },
-    /// Delivers the reports of an earlier execution, late or again.
+    /// Delivers the results of an earlier `Execute` step to the shard, late or again.
     DeliverReports(Index),
     Reload,
 }
@@ -70,11 +72,11 @@ pub(crate) struct OrderSimulation {
     replica: Replica,
     ledger: ProviderLedger,
     past_tasks: Vec<PaymentTask>,
-    /// The reports of each execution so far.
+    /// The results of each task execution so far, as reports for the shard.
     reports: Vec<Vec<PaymentTaskReport>>,
-    /// The indexes of the events that the shard has accepted.
+    /// The indexes in `ledger.events` of the provider events that the shard has accepted.
     recorded_events: BTreeSet<usize>,
-    /// The shop's accepted refund requests.
+    /// The refund requests that the shard has accepted.
     refund_requests: BTreeMap<RefundId, Refund>,
     returned_units: u32,
 }
@@ -166,7 +168,7 @@ impl OrderSimulation {
     }
 
     /// Delivers every report once more, completes the pending refunds, and runs the tasks until no task is
-    /// left. The events that were lost are delivered as the poller of the provider's event list would.
+    /// left. Also delivers lost provider events, which a real node would find by polling the provider.
     pub(crate) fn deliver_everything(&mut self) -> Result<(), TestCaseError> {
         (0..self.reports.len()).rev().for_each(|index| self.deliver_reports(index));
         for _ in 0..20 {
@@ -209,7 +211,7 @@ impl OrderSimulation {
         Ok(())
     }
 
-    /// Checks that the shop can refund exactly what remains at the provider, and nothing after that.
+    /// Checks that a refund request can refund exactly what remains at the provider, and nothing after that.
     pub(crate) fn check_remainder_is_refundable(&mut self) -> Result<(), TestCaseError> {
         if self.ledger.blocks_refunds() {
             return Ok(());
@@ -231,7 +233,7 @@ impl OrderSimulation {
         is_accepted
     }
 
-    /// Routes an event as a node does: to the refund whose id it carries, or else to the order.
+    /// Routes a provider event as a node does: to the refund whose id it carries, or else to the order.
     fn deliver_event(&mut self, index: usize) {
         let (event, reservation, intent) =
             (parse_valid(&format!("evt-{index}")), reservation_id(1), parse_valid("pi-1"));

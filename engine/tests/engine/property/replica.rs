@@ -1,4 +1,4 @@
-//! A shard wrapper that applies generated batches and checks invariants.
+//! A shard wrapper for property tests. It applies generated batches of commands and checks invariants.
 
 use engine::{
     Batch, Command, DurationMillis, Outcome, PaymentMode, Proposal, Refusal, SaleTerms, Shard, ShardId,
@@ -58,8 +58,9 @@ impl Replica {
         apply(&mut self.shard, now, requests.iter().map(to_proposal))
     }
 
-    /// Returns the result of the leader's check before proposing. Returns `None` if the command is not a
-    /// reservation request, has a known idempotency key, is past its deadline or needs a newer state machine version.
+    /// Runs the check that a leader makes before it proposes a reservation request. Returns `None` if the
+    /// command is of another kind, has a known idempotency key, is past its deadline or needs a newer state
+    /// machine version.
     pub(crate) fn precheck_attempt(&self, request: &Request) -> Option<Result<(), Refusal>> {
         let attempt = request.command.reservation_attempt()?;
         let key = to_proposal(request).key_fingerprint;

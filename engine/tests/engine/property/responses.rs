@@ -1,4 +1,4 @@
-//! Oracle for idempotency: tracks the first response for each key.
+//! Checks idempotency: a retry with the same idempotency key must get the same response as the first request.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use super::batches::Request;
 use crate::fixtures::with_payment_amount;
 
-/// The request, execution time and response for each key.
+/// Remembers the first request, its execution time and its response for each idempotency key.
 #[derive(Default)]
 pub(crate) struct ResponseOracle {
     first_responses: BTreeMap<u8, (String, u64, ShardResponse)>,
@@ -47,7 +47,7 @@ impl ResponseOracle {
     }
 }
 
-/// Returns a request's canonical form, without the ids that the gateway generates.
+/// Formats a request for comparison. Clears the ids that the HTTP layer generates anew for each retry.
 fn canonical_request(request: &Request) -> String {
     let mut command = request.command.clone();
     match &mut command {

@@ -1,5 +1,6 @@
-//! Simulation of the payment saga: a shard, a fake provider, and two task executors, one of which runs stale
-//! tasks.
+//! Simulates the payment saga with one shard and a fake payment provider. The shard issues tasks (provider
+//! calls to make), and the simulation runs them and reports the results to the shard. It also reruns outdated
+//! tasks, as a deposed leader would.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +18,7 @@ use crate::fixtures::{
     reload_from_snapshot, reservation_id, reserve_one_unit, return_id,
 };
 
-/// One step of the simulation. Indexes are taken modulo the number of existing items.
+/// One step of the simulation. An index into the tasks or reports wraps around at the end of that list.
 #[derive(Clone, Debug)]
 pub(crate) enum Action {
     Purchase(u64, u64),
@@ -26,18 +27,17 @@ pub(crate) enum Action {
     Cancel(u64),
     Refund(u64, u64, Option<u64>, bool),
     ProviderEvent(u64, u8),
-    /// Activates version 2 of the state machine's rules.
     UpgradeStateMachineToV2,
-    /// Sets the quantity and a shipping charge.
+    /// Sets a reservation's quantity and shipping charge.
     Edit(u64, u32, i64),
     AbandonPayment(u64),
     ReturnUnits(u64),
-    /// Executes a pending task. The `u8` selects the result, and the flag says whether the report is
-    /// delivered.
+    /// Executes the pending task at an index. The `u8` selects the provider's result, and the flag says
+    /// whether that result is reported to the shard.
     Execute(usize, u8, bool),
-    /// Like `Execute`, but for any task that was ever pending, as a stale executor would.
+    /// Like `Execute`, but chooses among all tasks that were ever pending.
     ExecuteStale(usize, u8, bool),
-    /// Delivers an earlier report, as a duplicate or late.
+    /// Sends the shard the report of an earlier task, so that the report arrives late or twice.
     Redeliver(usize),
     Wait(u64),
     Reload,
@@ -73,7 +73,7 @@ pub(crate) struct SagaSimulation {
     shard: Shard,
     now: UnixMillis,
     provider: FakeProvider,
-    /// Every task and every report so far.
+    /// Every task that was ever pending.
     past_tasks: Vec<PaymentTask>,
     reports: Vec<PaymentTaskReport>,
 }

@@ -1,4 +1,4 @@
-//! Oracle for sales statistics: recounts every reservation and order.
+//! Checks a shard's sales statistics against a recount of every reservation and order.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Oracle for stock: recounts it from the events alone.
+//! A test oracle that recounts each product's stock from a shard's events alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ pub(crate) struct StockOracle {
     reservations: BTreeMap<ReservationId, ReservationView>,
     /// The product of each order and the units that its buyer still has.
     orders: BTreeMap<OrderId, (ProductId, u64)>,
-    /// The orders that are restocked once they are fully refunded.
+    /// The orders whose units go back on sale once the order is fully refunded.
     orders_to_restock: BTreeSet<OrderId>,
     adjustment_totals: BTreeMap<ProductId, i64>,
 }
@@ -21,7 +21,7 @@ pub(crate) struct StockOracle {
 impl StockOracle {
     pub(crate) fn record(&mut self, events: &[Event]) {
         for event in events {
-            // The first five events created the initial products.
+            // Test setup emits events 1 to 5 when it creates the products, and the oracle never sees those.
             assert_eq!(
                 event.sequence,
                 self.last_sequence.max(5) + 1,

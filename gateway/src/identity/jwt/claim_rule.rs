@@ -54,8 +54,8 @@ fn parse_value(text: &str) -> Result<String, InvalidClaimRule> {
     Ok(boolean.unwrap_or(word).to_owned())
 }
 
-/// Parses a claim name or an unquoted value. Rejects the symbols of other expression languages, because a
-/// misread `!=` rule would accept every token.
+/// Parses a claim name or an unquoted value. Rejects operators and brackets, as in `a != [b]`. If they were
+/// read as part of the value, a `!=` rule would accept every token.
 fn parse_word(text: &str) -> Result<&str, InvalidClaimRule> {
     let is_allowed = |character: char| character.is_alphanumeric() || "_-.:/@+#|".contains(character);
     Some(text.trim()).filter(|word| !word.is_empty() && word.chars().all(is_allowed)).ok_or(InvalidClaimRule)

@@ -1,5 +1,4 @@
-//! JWT claims and their validation. Times use [`UnixMillis`] only as milliseconds since the Unix epoch; they do
-//! not come from the Raft log.
+//! Validates the claims of a buyer's JWT. Times here are wall-clock times, not timestamps from the Raft log.
 
 use std::time::Duration;
 
@@ -42,8 +41,8 @@ impl ClaimsPolicy {
         validation
     }
 
-    /// Applies the checks that [`ClaimsPolicy::validation`] cannot express, and extracts the subject and the
-    /// validity period.
+    /// Applies the checks that [`ClaimsPolicy::build_validation`] cannot express, and extracts the subject
+    /// and the validity period.
     pub(super) fn check(&self, claims: &Claims) -> Result<VerifiedClaims, JwtError> {
         let claim = |name| claims.get(name).unwrap_or(&Value::Null);
         let invalid_claim = |name: &str| JwtError::InvalidClaim(name.to_owned());

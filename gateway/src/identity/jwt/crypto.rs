@@ -20,7 +20,7 @@ static RING_PROVIDER: CryptoProvider = CryptoProvider {
 /// Installs ring as the process-wide provider of `jsonwebtoken`. No other code in the process uses that
 /// provider, and rustls has a separate one.
 pub(super) fn install_provider() {
-    // An error means that this provider is already installed.
+    // Ignore the error, which only means that this provider is already installed.
     let _ = RING_PROVIDER.install_default();
 }
 

@@ -1,4 +1,4 @@
-//! Decides when keys are fetched from the identity provider, and lets requests wait for a fetch.
+//! Decides when JWT keys are fetched from the identity provider, and lets requests wait for a fetch.
 
 use std::time::Duration;
 
@@ -32,8 +32,8 @@ impl FetchSchedule {
         FetchSchedule(watch::Sender::new(FetchState::Fetching))
     }
 
-    /// Returns whether the last fetch is complete and succeeded, in which case an unknown key means that the
-    /// token is invalid, not that the keys are outdated.
+    /// Returns whether the last fetch has finished successfully. If so, the keys count as current, and a
+    /// token with an unknown key is invalid.
     pub(super) fn has_current_keys(&self) -> bool {
         matches!(*self.0.borrow(), FetchState::Ready | FetchState::Paused)
     }

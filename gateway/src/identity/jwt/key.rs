@@ -1,4 +1,4 @@
-//! A JWT verification key, bound to the algorithms of its type.
+//! A JWT verification key, with the signature algorithms that it may be used for.
 
 use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, KeyAlgorithm, KeyOperations, PublicKeyUse};
 use jsonwebtoken::{Algorithm, DecodingKey, DecodingKeyKind};
@@ -45,7 +45,8 @@ pub enum KeyError {
 pub(super) struct VerificationKey {
     /// The `kid` by which tokens select this key.
     pub(super) id: Option<String>,
-    /// One algorithm, or RS256 and PS256 for an RSA key that declares neither.
+    /// The algorithms that this key may verify. There is exactly one, except that an RSA key without `alg`
+    /// allows both RS256 and PS256.
     pub(super) algorithms: &'static [Algorithm],
     pub(super) decoding_key: DecodingKey,
 }
@@ -75,7 +76,8 @@ impl VerificationKey {
     }
 
     /// Parses a key from a JWKS. `position` is its 1-based index in the set, for error messages. Returns
-    /// `None` for a key with another use or algorithm, which must be ignored (RFC 7517, section 5).
+    /// `None` if the key is not for signatures or has an unsupported algorithm. Such keys must be ignored
+    /// (RFC 7517, section 5).
     pub(super) fn from_jwk(jwk: &Jwk, position: usize) -> Result<Option<VerificationKey>, KeyError> {
         let Some(algorithms) = allowed_algorithms(jwk) else { return Ok(None) };
         let id = jwk.common.key_id.clone();
@@ -85,7 +87,7 @@ impl VerificationKey {
         key.validated().map(Some).ok_or_else(malformed)
     }
 
-    /// Validates the key size and normalizes the key to the form that ring expects.
+    /// Validates the key size and normalizes the key to the form that the `ring` crate expects.
     fn validated(self) -> Option<VerificationKey> {
         use DecodingKeyKind::{RsaModulusExponent, SecretOrDer};
         match (self.algorithms.first()?, self.decoding_key.kind()) {
@@ -103,8 +105,8 @@ impl VerificationKey {
     }
 }
 
-/// Returns the algorithms that the key type implies and that `alg`, `use` and `key_ops` allow, if there are
-/// any.
+/// Returns the algorithms that the key's type supports and that its `alg`, `use` and `key_ops` members allow,
+/// or `None` if there are none.
 fn allowed_algorithms(jwk: &Jwk) -> Option<&'static [Algorithm]> {
     let implied: &[Algorithm] = match &jwk.algorithm {
         AlgorithmParameters::OctetKey(_) => &[Algorithm::HS256],
@@ -128,7 +130,7 @@ fn allowed_algorithms(jwk: &Jwk) -> Option<&'static [Algorithm]> {
     is_for_signatures.then_some(allowed)
 }
 
-/// Strips leading zero bytes, which ring rejects. DER adds a zero byte if the high bit is set, and some JWK
+/// Strips leading zero bytes, which `ring` rejects. DER adds a zero byte if the high bit is set, and some JWK
 /// producers do too.
 fn strip_leading_zeros(number: &[u8]) -> &[u8] {
     let zeros = number.iter().take_while(|&&byte| byte == 0).count();

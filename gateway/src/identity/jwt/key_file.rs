@@ -47,8 +47,8 @@ impl KeyFile {
         has_changed.then(|| self.parse(text))
     }
 
-    /// Converts a JWKS or PEM file to UTF-8 and removes all byte order marks. Concatenated files can have a
-    /// mark before each part, which would make the parser skip that part's key.
+    /// Converts a JWKS or PEM file to UTF-8 and removes all byte order marks. A file made by concatenating
+    /// PEM files can have a mark before each key, and the parser would skip a key that follows a mark.
     pub fn normalize_encoding(bytes: &[u8]) -> Vec<u8> {
         let utf16 = |decode_unit: fn([u8; 2]) -> u16| {
             String::from_utf16_lossy(

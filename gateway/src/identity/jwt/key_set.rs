@@ -29,8 +29,9 @@ impl KeySet {
         self.check_limits()
     }
 
-    /// Parses a JWKS (RFC 7517), PEM public keys and certificates, or Firebase's JSON object of PEM
-    /// certificates by `kid`. Ignores JWKS keys with another type, use or algorithm.
+    /// Parses a JWKS (RFC 7517), a PEM file of public keys and certificates, or a JSON object that maps each
+    /// `kid` to a PEM certificate (Firebase's format). Skips JWKS keys with an unsupported type, use or
+    /// algorithm.
     ///
     /// # Errors
     /// Returns [`KeyError`] if the format is unknown, a key is malformed or no key is usable.
@@ -38,9 +39,9 @@ impl KeySet {
         KeySet::new(parse_keys(text)?.into_iter().collect::<Result<_, _>>()?)
     }
 
-    /// Like [`KeySet::parse`], for keys that an identity provider publishes. It also ignores malformed keys,
-    /// because the operator cannot remove them, and HS256 secrets, because anyone who reads a published
-    /// secret could sign tokens.
+    /// Like [`KeySet::parse`], for keys that an identity provider publishes. Skips malformed keys, because
+    /// the operator cannot remove them. Also skips HS256 secrets, because anyone who reads a published secret
+    /// could sign tokens.
     ///
     /// # Errors
     /// Returns [`KeyError`] if the format is unknown or no key is usable.
@@ -67,8 +68,8 @@ impl KeySet {
         self.0.is_empty()
     }
 
-    /// Returns the keys to try for a token. These are the keys with its `kid` or, failing that, those without
-    /// a `kid`. A token without a `kid` also matches a key that is the only one for its algorithm.
+    /// Returns the keys to try for a token: the keys with the token's `kid` or, if there are none, the keys
+    /// without a `kid`. If the token has no `kid` and only one key supports its algorithm, returns that key.
     ///
     /// A key is only used with its own algorithms. This prevents algorithm confusion, where a public key is
     /// used as an HS256 secret.
@@ -132,8 +133,8 @@ fn parse_jwks(keys: &[Value]) -> Result<ParsedKeys, KeyError> {
     Ok((1..).zip(keys).filter_map(parse).collect())
 }
 
-/// Parses one member of a `{kid: certificate}` object. Only the first certificate is used, because any others
-/// are its chain of issuers.
+/// Parses one member of a `{kid: certificate}` object. Only the first certificate in `pem` is used, because
+/// any others belong to its issuers.
 fn parse_named_pem(id: &str, pem: &Value) -> Result<Result<VerificationKey, KeyError>, KeyError> {
     let key = parse_pem(pem.as_str().ok_or(KeyError::UnknownFormat)?.as_bytes())?.swap_remove(0);
     let key = key.map_err(|_| KeyError::Malformed(id.to_owned()));

@@ -1,9 +1,8 @@
-//! Buyer authentication with JSON Web Tokens from the shop's identity provider.
+//! Buyer authentication with JSON Web Tokens that the seller's identity provider issues.
 //!
-//! [`key_set`] holds the verification keys, loaded from the configuration and a [`key_file`]. [`verifier`]
-//! checks a token against the keys and its [`claims`] against a policy, and stores verified tokens in a
-//! [`cache`]. For keys from an identity provider, [`fetch_schedule`] decides when to fetch them; the caller
-//! does the I/O.
+//! [`key_set`] holds the verification keys, which come from the configuration and from a [`key_file`].
+//! [`verifier`] checks a token's signature and its [`claims`], and stores verified tokens in a [`cache`].
+//! [`fetch_schedule`] decides when to fetch keys from the identity provider, but does no I/O itself.
 
 mod cache;
 mod claim_rule;

@@ -61,7 +61,8 @@ fn parse_rsa(der: &[u8]) -> Option<(&'static [Algorithm], DecodingKey)> {
 fn split_element(der: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
     let rest = der.strip_prefix(&[tag])?;
     let (&first, rest) = rest.split_first()?;
-    // Lengths from 128 use the long form. Two length bytes cover every supported key and certificate.
+    // DER encodes a length of 128 or more in extra bytes. Two such bytes are enough for every supported key
+    // and certificate.
     let (length, rest) = match first {
         ..=0x7f => (usize::from(first), rest),
         0x81 | 0x82 => {

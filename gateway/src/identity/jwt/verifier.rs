@@ -14,8 +14,8 @@ use super::error::JwtError;
 use super::fetch_schedule::FetchSchedule;
 use super::key_set::{KeySet, PUBLIC_KEY_ALGORITHMS};
 
-/// Number of distinct token headers that are remembered. A provider typically uses one header per key and
-/// token type.
+/// Number of distinct token headers that are remembered. An identity provider typically uses one header per
+/// key and token type.
 const KNOWN_HEADERS_MAX: usize = 8;
 
 /// Verifier of buyer JWTs. Clones are cheap and share their keys and cache.
@@ -39,7 +39,7 @@ struct KeyState {
 }
 
 impl JwtVerifier {
-    /// Creates a verifier that accepts tokens signed with one of `keys` that satisfy `policy`.
+    /// Creates a verifier that accepts a token if it is signed with one of `keys` and satisfies `policy`.
     pub fn new(policy: ClaimsPolicy, keys: KeySet) -> JwtVerifier {
         JwtVerifier::build(policy, keys, None)
     }
@@ -71,8 +71,8 @@ impl JwtVerifier {
         }
     }
 
-    /// Requests a fetch if the identity provider may have a new key for `token`, and returns a future that
-    /// waits for the fetch. For a token with a known header, this costs only a few comparisons.
+    /// Requests a fetch of the identity provider's keys if `token` may be signed with a new key. Returns a
+    /// future that waits for the fetch. For a token with a known header, this costs only a few comparisons.
     pub(crate) fn fetch_missing_key(&self, token: &[u8]) -> Option<impl Future<Output = ()> + Send + use<>> {
         let schedule = self.0.fetch_schedule.as_ref()?;
         let state = self.0.state.read().unwrap_or_else(PoisonError::into_inner);
@@ -95,8 +95,8 @@ impl JwtVerifier {
 
     /// Verifies `token` at `now` and returns its buyer.
     ///
-    /// A cached token costs one hash. Any other token costs a signature check, which for ES256 is more
-    /// expensive than all the other work of refusing a reservation request (`gateway/benches/tokens.rs`).
+    /// A cached token costs one hash. Any other token costs a signature check. An ES256 check costs more than
+    /// all the other work of refusing a reservation request (see `gateway/benches/tokens.rs`).
     ///
     /// # Errors
     /// Returns a [`JwtError`] whose message is suitable for the client.

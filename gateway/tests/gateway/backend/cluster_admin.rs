@@ -1,4 +1,4 @@
-//! Cluster status, node replacement, snapshots and audits.
+//! The fake backend's implementation of [`ClusterAdmin`]: cluster status, node changes, snapshots and audits.
 
 use std::sync::LazyLock;
 use std::time::Instant;
@@ -16,10 +16,12 @@ use gateway::backend_api::{
 
 use super::{FakeBackend, Fault};
 
-/// The snapshot of shard 9: a single chunk that is larger than the socket buffers.
+/// The snapshot that the fake backend exports for shard 9: a single chunk that is larger than the socket
+/// buffers.
 pub(crate) static LARGE_SNAPSHOT: LazyLock<Bytes> = LazyLock::new(|| vec![0; 128 << 20].into());
 
-/// The name of the only snapshot in the backend's cut (a consistent set of snapshots for a backup).
+/// The name of the only snapshot in the fake backend's [`ConsistentCut`] (a set of shard snapshots for a
+/// backup).
 const CUT_SNAPSHOT_NAME: &str = "1-00000000000000ab";
 
 impl ClusterAdmin for FakeBackend {

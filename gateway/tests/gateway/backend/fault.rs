@@ -1,4 +1,4 @@
-//! Faults that tests inject into commands and queries.
+//! Faults that tests inject into the commands and queries that the gateway sends to its test backend.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! An import planner that reports what the gateway gave it.
+//! A fake planner for product imports. It does not parse the uploaded file. Its preview only states the
+//! file's size and the number of existing products, so that tests can check what the gateway passed in.
 
 use gateway::backend_api::{ImportOptions, ImportPlanner, ImportPreview, ImportTarget};
 

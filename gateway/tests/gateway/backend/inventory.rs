@@ -1,4 +1,4 @@
-//! Commands and queries, executed synchronously by the engine.
+//! The fake backend's `Inventory`: it runs commands and queries synchronously on in-memory shards.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -200,8 +200,8 @@ impl FakeBackend {
         self.cached_product(&id).map(|product| (*product).clone()).expect("the product exists")
     }
 
-    /// Appends copies of a shard's newest event to its journal (event list), a second apart. The engine's
-    /// state does not include the copies.
+    /// Appends `count` copies of a shard's newest event, a second apart, to the list that `read_events`
+    /// reads. The shard's own state does not include the copies.
     pub(crate) fn repeat_newest_event(&self, shard: ShardId, count: u64) {
         let journal = &mut self.state().journals[usize::from(shard.0)];
         let newest = journal.last().expect("an event").clone();
@@ -216,7 +216,7 @@ impl FakeBackend {
         self.state().events_read
     }
 
-    /// Runs the next queued fault. Returns `None` if the call is to proceed normally.
+    /// Applies the next fault that the test has queued. Returns `None` if the call is to proceed normally.
     pub(super) async fn run_next_fault(&self) -> Result<Option<Result<ShardResponse, Refusal>>, SubmitError> {
         match self.next_fault() {
             None => {}

@@ -1,4 +1,4 @@
-//! Reservation and order lists, served from the recorded events.
+//! The fake backend's implementation of the reservation and order lists.
 
 use std::sync::MutexGuard;
 

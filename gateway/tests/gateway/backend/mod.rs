@@ -48,7 +48,7 @@ struct BackendState {
     journals: Vec<Vec<Event>>,
     /// The number of events that the gateway has read.
     events_read: usize,
-    /// Starting point of the last request to redeliver events to a sink.
+    /// Starting point of the last request to redeliver events to an external system (a sink).
     last_replay: Option<ReplayFrom>,
     /// The latest view of each reservation and order, built from events.
     reservations: BTreeMap<ReservationId, ReservationView>,
@@ -59,9 +59,10 @@ struct BackendState {
     changed_reservations: Vec<ReservationId>,
     not_ready_reason: Option<String>,
     should_fail_lists: bool,
-    /// Whether copying a product's sale terms to its lanes (the shards that share its stock) fails.
+    /// Whether copying a product's sale terms to the other shards that share its stock fails.
     should_fail_syncs: bool,
-    /// For each idempotency key, when a command sent through `submit_delayed` was last refused.
+    /// For each idempotency key, when `submit_delayed` last refused a command. `submit_delayed` fails for a
+    /// command with that key that arrived before the refusal.
     refused_at: BTreeMap<String, std::time::Instant>,
     queue_delay: Duration,
     provider: FakeProvider,
@@ -134,12 +135,12 @@ impl FakeBackend {
         self.state().not_ready_reason = ready.err().map(str::to_owned);
     }
 
-    /// Makes all later list reads fail.
+    /// Makes all later requests to list reservations or orders fail.
     pub(crate) fn fail_lists(&self) {
         self.state().should_fail_lists = true;
     }
 
-    /// Sets the queue delay that every shard reports.
+    /// Sets the command queueing delay that every shard reports.
     pub(crate) fn set_queue_delay(&self, delay: Duration) {
         self.state().queue_delay = delay;
     }

@@ -1,4 +1,5 @@
-//! One failing sink, named `reports`.
+//! Implements sink administration for the fake backend. A sink is an external system that receives events.
+//! The fake has one PostgreSQL sink, named `reports`, whose deliveries are failing.
 
 use std::time::Instant;
 

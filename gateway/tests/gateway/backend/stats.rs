@@ -1,4 +1,4 @@
-//! Statistics of a cluster in which node 1 has granted two reservation attempts and node 2 is down.
+//! Fake statistics for the gateway's tests. Node 1 has granted two reservation requests, and node 2 is down.
 
 use std::sync::Arc;
 

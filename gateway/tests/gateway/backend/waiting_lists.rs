@@ -1,5 +1,5 @@
-//! The fake backend's support for queues and draws (lotteries): replica reads that can be made to lag or
-//! fail, and a randomness beacon whose signatures are trivial to compute.
+//! The fake backend's support for waiting queues and lottery draws. Tests can make its replica reads lag or
+//! fail. It also fakes the randomness beacon, a public service whose numbered, signed rounds seed each draw.
 
 use bytes::Bytes;
 use engine::waiting_lists::{BeaconRound, DrawPhase, DrawView, WaitingListCommand, WaitingListTask};
@@ -44,7 +44,7 @@ impl WaitingListBackend for FakeBackend {
         query: Query,
     ) -> BoxFuture<'_, Option<Result<ShardResponse, Refusal>>> {
         Box::pin(async move {
-            // Lets concurrent requests overlap, as they do while a real shard answers.
+            // Yield so that concurrent requests overlap, as they do while a real shard answers.
             tokio::task::yield_now().await;
             let mut state = self.state();
             state.waiting_lists.local_queries += 1;
@@ -93,12 +93,12 @@ impl FakeBackend {
         self.state().waiting_lists.replica = replica;
     }
 
-    /// Makes the backend report its beacon as drand quicknet.
+    /// Makes the backend claim to use the default randomness beacon, drand's quicknet network.
     pub(crate) fn use_default_beacon(&self) {
         self.state().waiting_lists.is_default_beacon = true;
     }
 
-    /// Sets the document that is returned as the proof of every draw.
+    /// Sets the proof (the public document for verifying a draw) that is returned for every draw.
     pub(crate) fn set_proof(&self, proof: Bytes) {
         self.state().waiting_lists.proof = Some(proof);
     }
@@ -109,15 +109,15 @@ impl FakeBackend {
         (state.local_queries, state.leader_queries)
     }
 
-    /// Does one step of the leader's work on each queue and draw: shuffles a queue that has opened, commits a
-    /// closed draw, or allocates a draw whose signature is known. Draw entries win in the order in which they
-    /// were made.
+    /// Advances each queue and draw by one step, as the shard's leader would. A queue that has opened is
+    /// shuffled. A closed draw records the hash of its entries. A draw that has its beacon signature picks
+    /// the winners; in this fake, the earliest entries win.
     pub(crate) fn run_queue_and_draw_tasks(&self) {
         self.run_tasks(false);
     }
 
-    /// Like [`FakeBackend::run_queue_and_draw_tasks`], but also supplies the beacon's signature, and repeats until
-    /// all closed draws are done.
+    /// Like [`FakeBackend::run_queue_and_draw_tasks`], but also supplies the beacon's signature, and repeats
+    /// until all closed draws are done.
     pub(crate) fn finish_draws(&self) {
         (0..3).for_each(|_| self.run_tasks(true));
     }

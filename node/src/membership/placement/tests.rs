@@ -1,8 +1,7 @@
-//! Properties of the planner on seeded random clusters. A failure prints its seed.
+//! Tests the placement of shard replicas and leaders on random clusters. A failure prints its seed.
 
 use super::*;
 
-/// SplitMix64.
 struct Random(u64);
 
 impl Random {
@@ -13,7 +12,7 @@ impl Random {
         u16::try_from((mixed ^ (mixed >> 31)) % u64::from(end)).expect("the remainder is below `end`")
     }
 
-    /// Returns up to 12 nodes with ids up to 16. `zone_count` 0 gives no zones.
+    /// Returns up to 12 nodes with ids up to 16. If `zone_count` is 0, no node has an availability zone.
     fn nodes(&mut self, zone_count: u16) -> StorageNodes {
         let count = 1 + self.below(12);
         let node = |_| {
@@ -109,7 +108,7 @@ fn growth_copies_only_the_share_of_the_new_nodes() {
         let new_count = old_count + 1 + random.below(6);
         let before = plan_initial(&nodes_without_zones(old_count), replicas, shards);
         let after = plan(&voters(&before), &nodes_without_zones(new_count), replicas);
-        // The old nodes keep as much as a balanced placement lets them.
+        // The old nodes keep as many replicas as a balanced placement allows.
         let (share, remainder) = ((replicas * shards) / new_count, (replicas * shards) % new_count);
         let kept_max = usize::from(share * old_count + remainder.min(old_count));
         assert_eq!(
@@ -171,7 +170,7 @@ fn consecutive_shards_with_the_same_leader_get_different_leaders() {
     assert_eq!(leaders, [0, 1, 0, 1]);
 }
 
-/// Pins the initial voters, because nodes of different releases must bootstrap the same groups.
+/// Pins the initial voters, because nodes of different releases must bootstrap the same Raft groups.
 #[test]
 fn initial_voters_are_the_same_in_every_release() {
     let describe = |nodes: StorageNodes| {

@@ -1,4 +1,4 @@
-//! Deleting and reopening a replica's data on a simulated disk that fails at every possible point.
+//! Tests deleting and reopening a replica's data on a simulated disk that fails at every possible point.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -62,7 +62,8 @@ impl StorageFixture {
         StorageFixture { disk: disk.clone(), store, replicas: Replicas::new(&config, &log), _log: log }
     }
 
-    /// Creates a node whose shards both have a vote, entries 5 to 9, a snapshot, a journal and an archive.
+    /// Creates storage in which both shards have a Raft vote, log entries 5 to 9, a snapshot, event journal
+    /// files and order archive files.
     async fn populated() -> StorageFixture {
         let storage = StorageFixture::open(&SimDisk::new());
         for shard in [SHARD, OTHER_SHARD] {
@@ -87,7 +88,7 @@ impl StorageFixture {
         storage.crash_and_reopen(1).recover().await
     }
 
-    /// Restarts after a power loss, or after a kill if `seed` is 0.
+    /// Restarts after a power loss, or after a process kill if `seed` is 0.
     fn crash_and_reopen(self, seed: u64) -> StorageFixture {
         let disk = self.disk.clone();
         if seed == 0 {
@@ -154,8 +155,8 @@ async fn crash_at_any_step_of_a_deletion_leaves_the_replica_or_its_tombstone() {
             let storage = storage.crash_and_reopen(seed);
             let data_after_crash = storage.shard_data(SHARD).await;
 
-            // Interrupt the recovery too, with a power loss. It also discards the unsynced writes that
-            // survived a process kill.
+            // Interrupt the recovery too, with a power loss. This power loss also discards the unsynced
+            // writes that survived a process kill.
             storage.disk.cut_power_after(operations / 2 + seed);
             let _interrupted = storage.store.recover(storage.replicas.slots()).await;
             let storage = storage.crash_and_reopen(seed + 100).recover().await;

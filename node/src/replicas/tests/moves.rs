@@ -1,5 +1,6 @@
-//! Moving a shard between nodes in one process, with loopback networking and real disks. The tests change the
-//! membership through openraft, so that they can leave a member behind.
+//! Tests moving a shard between nodes. The nodes run in one process, with loopback networking and real disks.
+//! The tests call openraft directly to change the membership, so that they can make changes that one member
+//! misses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
@@ -65,7 +66,7 @@ impl Cluster {
     async fn start_node(&mut self, id: NodeId, listener: TcpListener) {
         let config = config(id, self.members.clone(), self.replicas, &self.dir.path().join(id.to_string()));
         let node = Node::start(config, listener, Arc::new(AdmitAll)).await.unwrap();
-        // Disables leader balancing.
+        // Mark the node as shutting down, so that it does not move leaderships to balance the load.
         node.draining.cancel();
         self.nodes.insert(id, node);
     }
@@ -133,7 +134,7 @@ impl Cluster {
         assert!(slot.replica().is_none() && !slot.is_serving());
     }
 
-    /// Opens an empty replica, as a leader's delayed append does.
+    /// Opens an empty replica on `node`, as a delayed `AppendEntries` request from a leader would.
     async fn reopen(&self, node: NodeId) -> Arc<Replica> {
         wait_until("the replica opens", async || {
             self.slot(node).open_requests.notify_one();
@@ -153,8 +154,8 @@ async fn wait_until(description: &str, mut condition: impl AsyncFnMut() -> bool)
     wait.await.unwrap_or_else(|_| panic!("timed out waiting until {description}"));
 }
 
-/// Node 3 is down while it and node 2 are removed, so it still sees {1, 2, 3} as the voters. Node 2 has
-/// deleted its log. If it granted its vote, node 3 would become leader with a stale log.
+/// Nodes 3 and 2 are removed while node 3 is down, so node 3 still sees {1, 2, 3} as the voters. Node 2 has
+/// deleted its log. If node 2 granted its vote, node 3 would become leader with a stale log.
 #[tokio::test(flavor = "local")]
 async fn emptied_replica_does_not_elect_a_stale_member() {
     let mut cluster = Cluster::start(3, 3).await;
@@ -199,9 +200,10 @@ async fn emptied_replica_does_not_elect_itself_on_a_replayed_membership() {
 
     let reopened = cluster.reopen(1).await;
     let append = AppendEntriesRequest { vote, prev_log_id: None, entries, leader_commit: None };
-    // On a slow disk, the replica can close again before it responds.
+    // On a slow disk, the replica can close again before it responds, so an error is accepted too.
     assert!(reopened.raft.append_entries(append).await.ok().is_none_or(|response| response.is_success()));
-    // A sole voter elects itself at its next tick, well before the replica finds that it is not a member.
+    // If the replica acted as the sole voter, it would elect itself at its next tick. That is well before it
+    // learns that it is not a member, so waiting for its deletion is long enough.
     cluster.wait_for_deletion(1).await;
     assert_eq!(cluster.slot(1).log.vote(), Some(vote), "the replica started no election");
     assert!(!serving.has_changed().unwrap(), "the replica never served");
@@ -280,8 +282,8 @@ async fn unavailable_shard_does_not_block_loading_the_remote_cache() {
     cluster.stop_all().await;
 }
 
-/// A node replacement first writes a claim to the register (a compare-and-set value in shard 0), which blocks
-/// other cluster changes. An abandoned claim expires. If a replacement and a rebalance race, exactly one
+/// A node replacement first writes a claim to a compare-and-set value in shard 0. The claim blocks other
+/// cluster changes, and expires if it is abandoned. If a replacement and a rebalance race, exactly one
 /// starts.
 #[tokio::test(flavor = "local")]
 async fn node_replacement_and_rebalance_never_start_together() {
@@ -311,7 +313,8 @@ async fn node_replacement_and_rebalance_never_start_together() {
     cluster.stop_all().await;
 }
 
-/// A leader that is transferring sends no heartbeats, so only its successor could tell it of the next term.
+/// A leader sends no heartbeats while it transfers leadership, so it can learn of the next term only from its
+/// successor. Here the successor cannot reach it, and it must still delete its replica once it is removed.
 #[tokio::test(flavor = "local")]
 async fn removed_leader_that_misses_the_next_term_deletes_its_replica() {
     let cluster = Cluster::start(3, 3).await;

@@ -1,4 +1,4 @@
-//! Charge endpoints. They are read-only: charges are created by confirming an intent.
+//! Stripe's charge endpoints. They are read-only, because charges are created by confirming a payment intent.
 
 use super::operation::{Operation, TargetIntent};
 use super::page::PageParams;

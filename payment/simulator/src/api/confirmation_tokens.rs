@@ -1,4 +1,5 @@
-//! Confirmation tokens: the test helper that stands in for Stripe.js, and the checks before a token is used.
+//! Stripe confirmation tokens. A test endpoint creates them in place of Stripe.js, and they are checked
+//! before use.
 
 use super::operation::{Operation, TargetIntent};
 use crate::form::FormFields;
@@ -59,15 +60,15 @@ pub(super) fn find_usable_token<'t>(
     if txn.now_secs() >= token.expires_at {
         return Err(invalid("This ConfirmationToken has expired. Create a new one."));
     }
-    // The simulator's intents never have `setup_future_usage`.
+    // The simulator's intents never have `setup_future_usage`, so a token that has it cannot match.
     if let Some(usage) = &token.setup_future_usage {
         let message = format!(
             "The provided setup_future_usage (null) does not match the expected setup_future_usage ({usage})."
         );
         return Err(ApiError::invalid_request(message).with_param("setup_future_usage"));
     }
-    // The simulator treats every token as created by Stripe Elements without `paymentMethodTypes`, which is
-    // the default in Stripe.js.
+    // The simulator treats every token as created by Stripe Elements without `paymentMethodTypes`, the
+    // default in Stripe.js. Stripe rejects such a token for an intent that lists its payment method types.
     if matches!(intent.accepts, AcceptedMethods::Named | AcceptedMethods::Allowed) {
         return Err(ApiError::invalid_request(
             "Payment details were collected through Stripe Elements using automatic payment methods and cannot be \

@@ -1,4 +1,4 @@
-//! Customer endpoints.
+//! Simulates Stripe's customer endpoints.
 
 use super::operation::{Operation, TargetIntent};
 use crate::form::FormFields;
@@ -30,7 +30,7 @@ pub(super) fn retrieve(id: String, fields: FormFields) -> Result<Operation, ApiE
     }))
 }
 
-/// Checks that the `customer` parameter names a customer of this account.
+/// Checks that `id`, the value of a request's `customer` parameter, names an existing customer.
 pub(super) fn check_customer(txn: &Transaction<'_>, id: &str) -> Result<(), ApiError> {
     let customer = txn.store.customers.get(id);
     customer.map(|_| ()).ok_or_else(|| ApiError::resource_missing(400, "customer", id, "customer"))

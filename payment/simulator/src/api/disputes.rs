@@ -1,4 +1,4 @@
-//! Dispute endpoints, and the bank's part in a dispute: opening it and deciding it.
+//! Simulates Stripe's dispute endpoints, and the bank that opens and decides disputes.
 
 use super::operation::{Operation, TargetIntent};
 use super::page::PageParams;
@@ -143,7 +143,8 @@ fn simulate_bank_decision(txn: &mut Transaction<'_>, mut dispute: Dispute) {
     }
 }
 
-/// Closes a dispute with `outcome`. An inquiry is neither won nor lost, so it becomes `warning_closed`.
+/// Closes a dispute with `outcome`. A Stripe inquiry (the stage before a chargeback) is neither won nor lost,
+/// so it becomes `warning_closed`.
 fn close_with_outcome(txn: &mut Transaction<'_>, dispute: &mut Dispute, outcome: DisputeStatus) {
     dispute.status = if dispute.status.is_inquiry() { DisputeStatus::WarningClosed } else { outcome };
     if dispute.status == DisputeStatus::Won {

@@ -1,4 +1,4 @@
-//! Read-only event endpoints.
+//! Simulates Stripe's `GET /v1/events` and `GET /v1/events/{id}`.
 
 use super::operation::{Operation, TargetIntent};
 use super::page::PageParams;
@@ -8,7 +8,7 @@ use crate::store::Transaction;
 
 /// Maximum number of event types in a list filter, as at Stripe.
 const EVENT_TYPES_MAX: usize = 20;
-/// How long the API returns an event.
+/// How long after its creation an event can still be retrieved or listed.
 const RETENTION_SECS: i64 = 30 * 24 * 60 * 60;
 
 pub(super) fn retrieve(id: String, fields: FormFields) -> Result<Operation, ApiError> {

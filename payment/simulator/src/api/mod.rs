@@ -1,7 +1,8 @@
-//! The Stripe API: the route table and one module per resource.
+//! Simulates the Stripe API, with a route table and one module per resource.
 //!
-//! A request is first parsed into an [`Operation`]. If parsing fails, nothing is executed or stored under the
-//! idempotency key. The operation then runs as one transaction on the account's store.
+//! A request is first parsed into an [`Operation`]. If parsing fails, nothing is executed, and no response is
+//! stored under the request's idempotency key. Otherwise the operation runs as one transaction on the data of
+//! the calling Stripe account.
 
 mod charges;
 mod confirmation_tokens;

@@ -6,8 +6,8 @@ use crate::object::ApiError;
 use crate::render::Renderer;
 use crate::store::Transaction;
 
-/// The payment intent that an operation concerns. Fault rules can select the operation by that intent's
-/// sequence number.
+/// The payment intent that an operation concerns. A test can inject a fault into the operations on one
+/// intent, such as the third intent created.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum TargetIntent {
     /// An intent that the operation creates and, if `also_confirms` is set, also confirms.
@@ -45,7 +45,7 @@ impl Operation {
 }
 
 impl Transaction<'_> {
-    /// Returns a renderer over the current state of the account.
+    /// Returns a renderer that turns the objects of this transaction's Stripe account into JSON.
     pub(crate) fn renderer(&self) -> Renderer<'_> {
         Renderer { store: self.store, base_url: &self.context.base_url }
     }

@@ -58,7 +58,8 @@ pub(super) fn retrieve(id: String, fields: FormFields) -> Result<Operation, ApiE
     }))
 }
 
-/// Saves a card for a customer. A built-in test card is shared, so a copy with a new id is attached instead.
+/// Saves a card for a customer. Built-in test cards such as `pm_card_visa` are shared by all customers, so
+/// for such a card a copy with a new id is attached.
 pub(super) fn attach(id: String, mut fields: FormFields) -> Result<Operation, ApiError> {
     let customer = fields.take_required_text("customer")?;
     fields.reject_unknown()?;
@@ -84,8 +85,8 @@ pub(super) fn attach(id: String, mut fields: FormFields) -> Result<Operation, Ap
     }))
 }
 
-/// Verifies a card before it is attached, as Stripe does. All declining test cards fail, except
-/// `pm_card_chargeCustomerFail`.
+/// Verifies a card before it is attached, as Stripe does. Every test card that declines payments fails this
+/// check, except `pm_card_chargeCustomerFail`.
 fn check_attachable(card: &TestCard) -> Result<(), ApiError> {
     match card.behavior {
         CardBehavior::Declines(decline) if card.name != "pm_card_chargeCustomerFail" => {

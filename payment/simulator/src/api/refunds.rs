@@ -1,4 +1,4 @@
-//! Refund endpoints.
+//! The Stripe simulator's `/v1/refunds` endpoints.
 
 use super::operation::{Operation, TargetIntent};
 use super::page::PageParams;
@@ -10,7 +10,7 @@ use crate::form::FormFields;
 use crate::object::{ApiError, Charge, EventObject, Metadata, Refund, RefundStatus, ScheduledTransition};
 use crate::store::Transaction;
 
-/// Delay before a refund changes status, if its test card makes refunds start as pending or fail later.
+/// Some test cards make a refund change its status later. This is the delay before that change.
 const TRANSITION_DELAY_MS: i64 = 5_000;
 
 pub(super) fn create(_: String, mut fields: FormFields) -> Result<Operation, ApiError> {

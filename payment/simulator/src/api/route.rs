@@ -1,4 +1,4 @@
-//! The route table.
+//! The route table of the simulated Stripe API.
 
 use http::Method;
 
@@ -18,7 +18,7 @@ pub(crate) struct Route {
     /// Method and path pattern, where `{id}` matches any id. It is also the key of the per-endpoint rate
     /// limit.
     pub(crate) method_and_path: &'static str,
-    /// The `call_kind` that matches this route in fault scripts.
+    /// The kind of call. A fault-injection script selects the requests to disrupt by their kind.
     pub(crate) call_kind: ApiCallKind,
     pub(crate) parse: ParseFn,
     /// The parser for requests with a publishable key, if the route allows them.

@@ -72,8 +72,8 @@ fn new_endpoint(txn: &mut Transaction<'_>, url: String, enabled_events: Vec<Stri
     }
 }
 
-/// Replaces all endpoints of the account with a single endpoint that receives every event at `url`. Returns
-/// its signing secret.
+/// Replaces all endpoints of the transaction's Stripe account with one endpoint that receives every event at
+/// `url`. Returns the new endpoint's signing secret.
 pub(crate) fn replace_all_endpoints(txn: &mut Transaction<'_>, url: String) -> String {
     let existing: Vec<WebhookEndpoint> =
         txn.store.webhook_endpoints.rows().iter().filter(|endpoint| !endpoint.deleted).cloned().collect();

@@ -1,4 +1,5 @@
-//! Control endpoints for the clock, fault counts and webhook secret rotation.
+//! The payment simulator's control endpoints. They read and advance its clock, count injected faults, and
+//! rotate webhook secrets.
 
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ const ADVANCE_SECONDS_MAX: i64 = 366 * 24 * 60 * 60;
 /// Maximum time for which the old secret still signs deliveries after a rotation: one day, as at Stripe.
 const OVERLAP_SECONDS_MAX: i64 = 24 * 60 * 60;
 
-/// Returns how often each rule of the fault script has fired.
+/// Returns how often each configured fault injection rule has fired.
 pub(super) fn fault_counts(provider: &SimulatedProvider, fields: FormFields) -> Result<Value, ApiError> {
     fields.reject_unknown()?;
     Ok(json!({ "struck": provider.lock_state().faults.fire_counts() }))
@@ -49,8 +50,8 @@ fn clock_json(provider: &SimulatedProvider) -> Value {
     json!({ "now_ms": provider.clock.now_ms(), "virtual": provider.clock.is_virtual() })
 }
 
-/// Replaces the signing secret of an endpoint. For the requested number of seconds, deliveries are signed
-/// with both the old and the new secret.
+/// Replaces the signing secret of a webhook endpoint. For the requested number of seconds, deliveries are
+/// signed with both the old and the new secret.
 pub(super) fn roll_secret(
     provider: &SimulatedProvider,
     account: usize,

@@ -1,4 +1,4 @@
-//! Paginated endpoints that list everything an account has stored, so that tests can check it.
+//! Endpoints of the payment provider simulator that list a merchant account's stored data for tests to check.
 
 use serde_json::{Value, json};
 
@@ -11,7 +11,7 @@ use crate::store::AccountStore;
 const PAGE_SIZE_DEFAULT: i64 = 100;
 const PAGE_SIZE_MAX: i64 = 1_000;
 
-/// Returns the totals of the caller's account.
+/// Returns the payment totals of the merchant account that made the request.
 pub(super) fn get_summary(
     provider: &SimulatedProvider,
     account: usize,
@@ -25,7 +25,7 @@ pub(super) fn get_summary(
     )
 }
 
-/// Returns a page of intents, oldest first.
+/// Returns a page of payment intents, oldest first.
 pub(super) fn list_intents(
     provider: &SimulatedProvider,
     account: usize,

@@ -1,4 +1,4 @@
-//! The control endpoint that opens a dispute, as a cardholder's bank would.
+//! The simulator's test-only endpoint that opens a dispute, as a cardholder's bank would.
 
 use serde_json::Value;
 

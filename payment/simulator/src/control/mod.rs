@@ -1,5 +1,6 @@
-//! Routes outside the Stripe API: the 3-D Secure page, the audit, the clock, fault counts, and actions that
-//! are possible only in Stripe's dashboard or at a bank.
+//! The simulator's control routes, which are not part of the Stripe API. They serve the 3-D Secure page, list
+//! an account's stored objects (`audit`), read and advance the simulated clock, and count injected faults.
+//! They also perform actions that in reality need Stripe's dashboard or a bank.
 
 mod admin;
 mod audit;

@@ -1,4 +1,5 @@
-//! The 3-D Secure page. A browser user clicks one of two buttons; a script sends one POST.
+//! The payment simulator's 3-D Secure page. A user clicks a button to pass or fail the authentication. A
+//! script can send the same POST directly.
 
 use http::Method;
 use subtle::ConstantTimeEq;

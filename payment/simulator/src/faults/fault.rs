@@ -1,4 +1,4 @@
-//! The faults that a script can inject.
+//! The faults that a fault script can inject into the Stripe simulator.
 
 use std::time::Duration;
 
@@ -22,12 +22,13 @@ pub(crate) enum RequestFault {
     StallAfter(Duration),
     /// Returns 409 (idempotency key in use) without executing the request.
     Conflict,
-    /// Returns 429 without executing the request: a rate limit with this reason, or a lock timeout if `None`.
+    /// Returns 429 without executing the request. The field is the reason for the rate limit, or `None` to
+    /// report a lock timeout instead.
     TooManyRequests(Option<&'static str>),
     /// Returns 400, with an optional error code and parameter name, without executing the request.
     Refused { code: Option<String>, param: Option<String> },
-    /// Returns a 500 without executing the request, and stores it under the idempotency key. The field is the
-    /// value of the `Stripe-Should-Retry` header, or `None` to omit the header.
+    /// Returns a 500 without executing the request, and stores that response under the idempotency key. The
+    /// field is the value of the `Stripe-Should-Retry` header, or `None` to omit the header.
     ErrorBefore(Option<bool>),
     /// Like `ErrorBefore`, but executes the request first.
     ErrorAfter(Option<bool>),
@@ -36,7 +37,8 @@ pub(crate) enum RequestFault {
 }
 
 impl RequestFault {
-    /// Returns whether the fault affects only the connection. Such faults also apply to idempotent replays.
+    /// Returns whether the fault affects only the connection. Such a fault also applies when a stored
+    /// response is replayed for a repeated idempotency key.
     pub(super) fn is_transport(&self) -> bool {
         matches!(
             self,
@@ -53,7 +55,7 @@ impl RequestFault {
 /// A payment or refund outcome forced by a fault.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum OutcomeOverride {
-    /// The card declines.
+    /// The card is declined.
     Decline(Decline),
     /// The card requires authentication.
     Authenticate,

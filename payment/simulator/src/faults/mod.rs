@@ -1,5 +1,5 @@
-//! Scripted fault injection. A rule selects requests by payment intent (`order` is its sequence number), kind
-//! of API call (`step`), count and probability.
+//! Scripted fault injection for the payment provider simulator. Each rule of a script names a fault and
+//! selects the requests that get it, for example by payment intent, by kind of API call or at random.
 //!
 //! A [`FaultScript`] is parsed from TOML, and [`FaultInjector`] holds its rules and their counters. The same
 //! seed and the same sequence of requests produce the same faults.

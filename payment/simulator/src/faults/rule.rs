@@ -1,5 +1,5 @@
-//! Fault rules and their matching. Here `order` is a payment intent's sequence number, and `step` is the kind
-//! of API call. `docs/simulator.md` describes each condition.
+//! The rules of a fault script, which decide the requests and webhook events into which the payment simulator
+//! injects faults. `docs/simulator.md` describes each condition of a rule.
 
 use std::collections::HashMap;
 
@@ -23,7 +23,7 @@ pub(crate) enum ApiCallKind {
 }
 
 impl ApiCallKind {
-    /// Every step with its name in scripts.
+    /// Every call kind, with the value of `step` that selects it.
     pub(super) const ALL: &'static [(&'static str, ApiCallKind)] = &[
         ("create", ApiCallKind::Create),
         ("confirm", ApiCallKind::Confirm),
@@ -44,9 +44,11 @@ impl ApiCallKind {
 pub(crate) struct RequestInfo {
     pub(crate) account: String,
     pub(crate) call_kind: ApiCallKind,
-    /// Whether the request creates and confirms an intent, and so matches both steps.
+    /// Whether the request both creates and confirms an intent. It then matches rules for `Create` and for
+    /// `Confirm`.
     pub(crate) also_confirms: bool,
-    /// Sequence number of the target intent or, for a new intent, the number reserved for it.
+    /// Sequence number of the payment intent that the request acts on. For a new intent, this is the number
+    /// that it will get.
     pub(crate) intent_number: Option<u64>,
     /// Whether the response is an idempotent replay.
     pub(crate) is_replay: bool,
@@ -153,7 +155,7 @@ impl FaultInjector {
         })
     }
 
-    /// Returns the fault of the first rule that fires when an event of type `kind` is scheduled for an
+    /// Returns the fault of the first rule that fires for an event that is about to be queued for a webhook
     /// endpoint.
     pub(crate) fn webhook_fault(
         &mut self,
@@ -176,8 +178,8 @@ impl FaultInjector {
     }
 }
 
-/// Returns a uniform value in `0.0..1.0` that depends only on the seed, rule number and sample number
-/// (SplitMix64).
+/// Returns a uniform value in `0.0..1.0` that depends only on the arguments. It uses the SplitMix64 mixing
+/// function.
 fn uniform_sample(seed: u64, rule: u64, sample: u64) -> f64 {
     let mut bits =
         seed ^ rule.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ sample.wrapping_mul(0xD1B5_4A32_D192_ED03);

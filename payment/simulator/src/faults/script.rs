@@ -1,4 +1,5 @@
-//! Parses fault scripts: TOML files of `[[fault]]` tables. `docs/simulator.md` describes their keys.
+//! Parses fault scripts: TOML files whose `[[fault]]` tables tell the Stripe simulator which faults to
+//! inject. `docs/simulator.md` describes their keys.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -36,7 +37,8 @@ struct RawScript {
     fault: Vec<RawRule>,
 }
 
-/// One `[[fault]]` table.
+/// One `[[fault]]` table. `step` selects a kind of API call. The keys that contain `order` refer to payment
+/// intents, which are numbered in order of creation.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RawRule {
@@ -284,7 +286,7 @@ impl RawRule {
     }
 }
 
-/// Returns the only step that an outcome override can apply to.
+/// Returns the only kind of API call that `outcome` can apply to.
 fn call_kind_for_outcome(outcome: &OutcomeOverride) -> ApiCallKind {
     match outcome {
         OutcomeOverride::Decline(_) | OutcomeOverride::Authenticate | OutcomeOverride::HoldExpiry(_) => {
@@ -319,7 +321,7 @@ pub enum ScriptError {
     Rule {
         /// Position of the `[[fault]]` table, starting at 1.
         number: usize,
-        /// The problem and the accepted values.
+        /// What is wrong with the table, and which values are accepted.
         reason: String,
     },
     #[error("the fault script has {count} rules; the maximum is {max}")]

@@ -1,4 +1,4 @@
-//! Decodes form bytes into a tree of parameters.
+//! Decodes a Stripe-style form, with names such as `metadata[order]`, into a tree of parameters.
 
 use std::collections::BTreeMap;
 
@@ -85,7 +85,7 @@ fn insert(
         .with_param(name)
     };
     let Some((head, rest)) = path.split_first() else { return Ok(()) };
-    // `expand[]` appends to a list. Zero padding keeps the indices sorted as strings.
+    // Empty brackets, as in `expand[]`, append to a list. Zero padding keeps the indices sorted as strings.
     let key = if head.is_empty() { format!("{:06}", object.len()) } else { (*head).to_owned() };
     if rest.is_empty() {
         return match object.insert(key, FormValue::Text(value)) {

@@ -1,5 +1,5 @@
-//! Typed access to form fields. Reading a field consumes it, and [`FormFields::reject_unknown`] rejects any that are
-//! left.
+//! Typed access to the fields of a Stripe-style form. Reading a field consumes it, and
+//! [`FormFields::reject_unknown`] rejects any fields that are left.
 
 use std::collections::BTreeMap;
 
@@ -44,7 +44,7 @@ impl FormFields {
         if self.prefix.is_empty() { name.to_owned() } else { format!("{}[{name}]", self.prefix) }
     }
 
-    /// Reads a string that may be empty, which means "unset".
+    /// Reads a string that may be empty. In Stripe's API, an empty string unsets the parameter.
     pub(crate) fn take_text_or_unset(&mut self, name: &str) -> Result<Option<String>, ApiError> {
         match self.unread.remove(name) {
             None => Ok(None),
@@ -92,7 +92,7 @@ impl FormFields {
         }
     }
 
-    /// Reads an email address, or an empty string, which means "unset".
+    /// Reads an email address, or an empty string that unsets the parameter.
     pub(crate) fn take_email_or_unset(&mut self, name: &str) -> Result<Option<String>, ApiError> {
         let is_address = |text: &str| {
             text.rsplit_once('@').is_some_and(|(local, domain)| !local.is_empty() && !domain.is_empty())
@@ -198,7 +198,7 @@ impl FormFields {
         Ok(Some(items.into_iter().map(|(_, text)| text).collect()))
     }
 
-    /// Reads `metadata`. If it is absent, the update changes nothing.
+    /// Reads the `metadata` field. If the field is absent, returns an update that changes nothing.
     pub(crate) fn take_metadata(&mut self) -> Result<MetadataUpdate, ApiError> {
         if matches!(self.unread.get("metadata"), Some(FormValue::Text(text)) if text.is_empty()) {
             self.unread.remove("metadata");

@@ -1,6 +1,7 @@
 //! Decodes Stripe-style form bodies and query strings, such as `metadata[order]=7&expand[]=latest_charge`.
 //!
-//! Input size is bounded, and a parameter that the handler does not read is reported as unknown.
+//! The input size is bounded. If a request handler leaves a parameter unread, the request is rejected for
+//! having an unknown parameter.
 
 mod decode;
 mod fields;

@@ -1,4 +1,4 @@
-//! Errors of the ledger, the simulator's write-ahead log.
+//! Errors of the ledger, the payment provider simulator's write-ahead log.
 
 use std::io;
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ pub enum LedgerError {
     /// The file is not a ledger, or has a newer format.
     #[error("{path} is not a ledger in a supported format; use another directory", path = .path.display())]
     UnknownFormat { path: PathBuf },
-    /// Data that was already synced is corrupt.
+    /// Data that was already synced to disk is corrupt.
     #[error("{path} is corrupt at byte {offset}: {reason}; restore it or use another directory", path = .path.display())]
     Corrupt { path: PathBuf, offset: u64, reason: String },
     #[error("{path} contains account {account}, which is not configured; add the account or use another \

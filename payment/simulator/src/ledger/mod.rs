@@ -1,8 +1,9 @@
-//! The ledger: a write-ahead log of all changes. Each change is synced before its response is sent, and
-//! replayed at startup.
+//! The ledger is the payment simulator's write-ahead log. Each change to the simulator's state is synced to
+//! disk before the HTTP response is sent, and is replayed at startup.
 //!
-//! The ledger is one file of frames (batches of changes), each synced before the next is written. So only the
-//! last frame can be torn, and it is then truncated. Corruption in any earlier frame fails startup.
+//! The ledger is one file of frames (batches of changes). Each frame is synced before the next is written, so
+//! a crash can leave only the last frame incomplete. Startup removes an incomplete last frame, and fails if
+//! any earlier frame is corrupt.
 
 mod error;
 mod file;

@@ -77,8 +77,8 @@ impl Ledger {
         queue.ready.notify_one();
     }
 
-    /// Returns the number of the last appended entry. Once that entry is durable, so is all state read before
-    /// this call.
+    /// Returns the number of the last appended entry. Once that entry is durable, every change that the
+    /// caller has seen so far is durable too.
     pub(crate) fn last_appended(&self) -> u64 {
         self.queue.as_ref().map_or(0, |queue| queue.lock().appended_count)
     }
@@ -123,8 +123,8 @@ impl Writer {
             for payload in split_payloads(&lines) {
                 frame::encode(self.next_frame, payload, &mut frame);
                 self.next_frame += 1;
-                // Sync each frame before writing the next. Replay relies on this: only the last frame can be
-                // torn.
+                // Sync each frame before writing the next, because recovery assumes that only the last frame
+                // can be torn.
                 let write_result = self.file.write_all(&frame).and_then(|()| self.file.sync_data());
                 frame.clear();
                 if let Err(error) = write_result {

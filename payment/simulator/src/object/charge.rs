@@ -1,4 +1,4 @@
-//! Charges. Each authorization attempt creates one.
+//! The simulated Stripe `Charge` object. Each attempt to authorize a payment creates one charge.
 
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +16,7 @@ pub enum ChargeStatus {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Charge {
     pub(crate) id: String,
+    /// The sequence number from which `id` is derived.
     pub(crate) serial: u64,
     pub(crate) intent: String,
     pub(crate) created: i64,
@@ -41,8 +42,8 @@ pub(crate) struct Charge {
     pub(crate) transfer_group: Option<String>,
     pub(crate) metadata: Metadata,
     pub(crate) refunds: Vec<String>,
-    /// Ids of the charge's disputes. The field is absent from ledgers (write-ahead logs) that were written
-    /// before the simulator supported disputes.
+    /// Ids of the charge's disputes. Defaults to empty, because older simulator versions saved charges
+    /// without this field.
     #[serde(default)]
     pub(crate) disputes: Vec<String>,
 }

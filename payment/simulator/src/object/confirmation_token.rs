@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct ConfirmationToken {
     pub(crate) id: String,
+    /// Position in the creation order of all simulator objects.
     pub(crate) serial: u64,
     pub(crate) created: i64,
     pub(crate) expires_at: i64,

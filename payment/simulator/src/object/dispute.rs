@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::intent::Metadata;
 
-/// The status of a dispute. The statuses that start with `Warning` belong to inquiries, which withdraw no
-/// funds.
+/// The status of a dispute. A status that starts with `Warning` marks an inquiry: the bank asks about the
+/// charge but withdraws no funds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DisputeStatus {
@@ -27,7 +27,7 @@ impl DisputeStatus {
         matches!(self, Self::WarningClosed | Self::Won | Self::Lost)
     }
 
-    /// Returns whether the bank holds the disputed funds, which prevents refunds.
+    /// Returns whether the bank has withdrawn the disputed funds. The charge cannot be refunded in that case.
     pub(crate) fn is_charged_back(self) -> bool {
         matches!(self, Self::NeedsResponse | Self::UnderReview | Self::Lost)
     }
@@ -36,6 +36,7 @@ impl DisputeStatus {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Dispute {
     pub(crate) id: String,
+    /// The serial number that `id` embeds. It grows with every object that the simulator creates.
     pub(crate) serial: u64,
     pub(crate) charge: String,
     pub(crate) intent: String,

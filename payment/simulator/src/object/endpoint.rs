@@ -34,13 +34,14 @@ pub(crate) struct RetiringSecret {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct WebhookEndpoint {
     pub(crate) id: String,
+    /// The simulator's sequence number for this object, from which `id` is derived.
     pub(crate) serial: u64,
     pub(crate) created: i64,
     pub(crate) url: String,
     pub(crate) enabled_events: Vec<String>,
     pub(crate) disabled: bool,
     pub(crate) deleted: bool,
-    /// API version of delivered events. `None` uses the account's version.
+    /// API version of delivered events. `None` uses the version of the Stripe account that owns the endpoint.
     pub(crate) api_version: Option<String>,
     pub(crate) description: Option<String>,
     pub(crate) metadata: Metadata,

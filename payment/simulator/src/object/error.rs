@@ -26,9 +26,9 @@ impl ErrorType {
 pub(crate) struct PaymentErrorDetails {
     pub(crate) decline_code: Option<String>,
     pub(crate) charge: Option<String>,
-    /// The current intent, expanded.
+    /// The PaymentIntent in its current state, as a full object instead of an id.
     pub(crate) payment_intent: Option<Value>,
-    /// The declined payment method, expanded.
+    /// The declined payment method, as a full object instead of an id.
     pub(crate) payment_method: Option<Value>,
 }
 
@@ -40,7 +40,7 @@ pub(crate) struct ApiError {
     pub(crate) message: String,
     pub(crate) code: Option<String>,
     pub(crate) param: Option<String>,
-    /// Present only for errors that concern an intent.
+    /// Present only for errors that concern a PaymentIntent.
     pub(crate) details: Option<Box<PaymentErrorDetails>>,
     /// Value of the `Stripe-Should-Retry` header, if it is sent.
     pub(crate) should_retry: Option<bool>,

@@ -1,4 +1,4 @@
-//! Events. Each holds a snapshot of the object that changed.
+//! Simulated Stripe events. Each holds a snapshot of the object that changed.
 
 use serde::{Deserialize, Serialize};
 
@@ -49,12 +49,13 @@ pub(crate) enum EventObject {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Event {
     pub(crate) id: String,
+    /// The unique serial number that is embedded in `id`.
     pub(crate) serial: u64,
     pub(crate) created: i64,
     #[serde(rename = "type")]
     pub(crate) event_type: String,
-    /// The account's API version when the event was created. It applies in API responses, and to webhook
-    /// endpoints that have no version of their own.
+    /// The account's API version when the event was created. The event is rendered in this version in API
+    /// responses, and for webhook endpoints that have no version of their own.
     pub(crate) api_version: String,
     /// Id of the API request that caused the event.
     pub(crate) request: Option<String>,

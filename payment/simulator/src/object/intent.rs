@@ -1,4 +1,4 @@
-//! Payment intents.
+//! The Stripe simulator's payment intents.
 
 use std::collections::BTreeMap;
 
@@ -53,27 +53,27 @@ pub(crate) enum CaptureMethod {
 pub(crate) enum AcceptedMethods {
     /// Cards, listed in `payment_method_types`.
     Named,
-    /// Cards, selected from the account's methods by `allowed_payment_method_types`.
+    /// Cards, selected by `allowed_payment_method_types` from the Stripe account's payment methods.
     Allowed,
-    /// All of the account's methods, including those that redirect. Confirmation requires a `return_url`.
+    /// All of the Stripe account's methods, including those that redirect. Confirmation needs a `return_url`.
     Automatic,
-    /// The account's methods, except those that redirect.
+    /// The Stripe account's methods, except those that redirect.
     AutomaticWithoutRedirects,
 }
 
 /// A pending 3-D Secure authentication.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct NextAction {
-    /// Random token in the page URL, so that the URL cannot be guessed from the intent id.
+    /// A random token in the authentication page's URL, so that the URL cannot be guessed from the intent id.
     pub(crate) token: String,
-    /// Redirect target after authentication. Without it, the client SDK displays the page.
+    /// The redirect target after authentication. If it is `None`, the client SDK displays the page instead.
     pub(crate) return_url: Option<String>,
 }
 
 /// The reason that the last confirmation failed (`last_payment_error`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LastPaymentError {
-    /// Whether this is a `card_error` rather than an `invalid_request_error`.
+    /// `true` for a `card_error`, and `false` for an `invalid_request_error`.
     pub(crate) card: bool,
     pub(crate) code: String,
     pub(crate) decline_code: Option<String>,
@@ -85,8 +85,10 @@ pub(crate) struct LastPaymentError {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Intent {
     pub(crate) id: String,
+    /// The intent's number among all objects that the simulator has created.
     pub(crate) serial: u64,
-    /// Sequence number across all accounts, starting at 1. Fault scripts select it with `order`.
+    /// The intent's number among the intents of all accounts, starting at 1. A fault injection rule can
+    /// select an intent by this number.
     pub(crate) order: u64,
     /// Random part of the client secret.
     pub(crate) secret: String,
@@ -111,7 +113,7 @@ pub(crate) struct Intent {
     pub(crate) failure: Option<LastPaymentError>,
     pub(crate) canceled_at: Option<i64>,
     pub(crate) cancellation_reason: Option<String>,
-    /// Authorization lifetime set by an injected fault, replacing the default of seven days.
+    /// The authorization's lifetime, if an injected fault overrides the default of seven days.
     pub(crate) hold_seconds: Option<i64>,
 }
 

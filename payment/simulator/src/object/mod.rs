@@ -1,6 +1,7 @@
-//! The stored form of API objects. [`crate::render`] converts them to API JSON.
+//! The Stripe API objects as the simulator stores them. [`crate::render`] converts them to API JSON.
 //!
-//! An object's `serial` is the number from which its id is derived. Its `created` time is in Unix seconds.
+//! In these objects, the `serial` field is the number from which the id is derived, and the `created` field
+//! is in Unix seconds.
 
 mod charge;
 mod confirmation_token;

@@ -1,4 +1,4 @@
-//! Refunds.
+//! The simulated Stripe refund object.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,12 +10,12 @@ pub enum RefundStatus {
     Pending,
     /// The cardholder has received the funds.
     Succeeded,
-    /// The cardholder's bank returned the funds, so the amount counts as not refunded.
+    /// The cardholder's bank sent the funds back to the merchant, so the amount counts as not refunded.
     Failed,
 }
 
 impl RefundStatus {
-    /// Returns the status as the API spells it.
+    /// Returns the status as Stripe's API spells it.
     pub fn as_str(self) -> &'static str {
         match self {
             RefundStatus::Pending => "pending",
@@ -36,9 +36,13 @@ pub(crate) struct ScheduledTransition {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Refund {
     pub(crate) id: String,
+    /// The number from which `id` is derived. Each new object in the simulator gets the next number.
     pub(crate) serial: u64,
+    /// The id of the refunded charge.
     pub(crate) charge: String,
+    /// The id of the charge's payment intent.
     pub(crate) intent: String,
+    /// The creation time, in Unix seconds.
     pub(crate) created: i64,
     pub(crate) amount: i64,
     pub(crate) currency: String,

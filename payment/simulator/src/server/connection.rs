@@ -33,11 +33,11 @@ const BODY_BYTES_MAX: usize = 64 << 10;
 const HEAD_BYTES_MAX: usize = 32 << 10;
 /// Timeout for reading a request head, including idle time between requests.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(75);
-/// Time that an unused connection gets at shutdown to send its first request.
+/// At shutdown, how long to wait for a connection that has not sent any request yet.
 const FIRST_REQUEST_GRACE: Duration = Duration::from_millis(200);
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Serves until the provider stops. All connections are closed when it returns.
+/// Serves connections until the simulated provider is stopped. Closes all of them before it returns.
 pub(crate) async fn serve(listener: TcpListener, provider: Arc<SimulatedProvider>) {
     let mut connections = JoinSet::new();
     loop {
@@ -74,7 +74,8 @@ async fn serve_connection(mut stream: TcpStream, provider: Arc<SimulatedProvider
         tracing::debug!(%error, "connection closed before setup");
         return;
     }
-    // A zero linger turns the close into a TCP reset. hyper sends no FIN first when its service fails.
+    // To simulate a connection reset, set a zero linger time, which makes the close send a TCP RST. This
+    // works because hyper sends no FIN when its service returns an error.
     match serve_requests(&mut stream, &provider).await {
         Ok(()) => {}
         Err(error) if error.source().is_some_and(|source| source.is::<ResetRequested>()) => {
@@ -86,7 +87,7 @@ async fn serve_connection(mut stream: TcpStream, provider: Arc<SimulatedProvider
     }
 }
 
-/// The service error that stands for [`Reply::ResetConnection`].
+/// The error that the hyper service returns for [`Reply::ResetConnection`], to abort the connection.
 #[derive(Debug, thiserror::Error)]
 #[error("connection reset by a fault")]
 struct ResetRequested;

@@ -1,6 +1,5 @@
-//! The two phases of an API request, [`admit`] and [`execute`]. Each runs atomically under the state lock.
-//!
-//! Payment intents are numbered in sequence. Fault rules select an intent by this number, its order number.
+//! Runs a request to the Stripe simulator in two phases, [`admit`] and [`execute`]. Each phase is atomic,
+//! because it holds the lock on the simulator's state.
 
 use std::sync::Arc;
 
@@ -27,7 +26,7 @@ pub(super) struct AdmittedRequest {
     pub(super) fault: Option<RequestFault>,
 }
 
-/// A guard that releases the request's idempotency key and reserved order number on drop.
+/// A guard that releases the request's idempotency key and reserved intent number on drop.
 struct InFlightGuard {
     provider: Arc<SimulatedProvider>,
     account_index: usize,
@@ -45,7 +44,8 @@ impl Drop for InFlightGuard {
     }
 }
 
-/// Checks the idempotency key, reserves the order number of a new intent and selects the fault to inject.
+/// Checks the idempotency key and selects the fault to inject. If the request creates a payment intent, also
+/// reserves the intent's sequence number, because fault injection rules select intents by that number.
 pub(super) fn admit(
     provider: &Arc<SimulatedProvider>,
     parsed: ParsedRequest,
@@ -131,8 +131,8 @@ fn created_intent_id(stored: &StoredResponse) -> Option<String> {
     id.as_str().map(str::to_owned)
 }
 
-/// Executes a request or returns its stored response. Also returns the number of the write-ahead log entry
-/// that must be durable before responding.
+/// Executes a request or returns its stored response. Also returns the number of a write-ahead log entry. The
+/// caller must wait until that entry is durable before it responds.
 pub(super) fn execute(
     provider: &SimulatedProvider,
     admitted: AdmittedRequest,
@@ -182,8 +182,7 @@ pub(super) fn execute(
     (record, entry_number)
 }
 
-/// Runs the operation. A fault can return a 500 error, either without running the operation or after running
-/// it.
+/// Runs the operation. An injected fault can cause a 500 error, either instead of the operation or after it.
 fn run_operation(
     txn: &mut Transaction<'_>,
     operation: Operation,

@@ -1,5 +1,5 @@
-//! The request pipeline: parse, check the idempotency key, inject faults, execute, sync the write-ahead log
-//! (the ledger) and respond.
+//! Handles a request to the Stripe simulator. The steps are: parse, check the idempotency key, inject faults,
+//! execute, wait until the change is on disk, and respond.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,7 +34,7 @@ pub(crate) async fn handle(provider: Arc<SimulatedProvider>, request: IncomingRe
     }
 }
 
-/// Executes a request, applying its fault before or after execution.
+/// Executes a request. If a fault was selected for the request, injects it before or after the execution.
 async fn execute_with_fault(
     provider: &Arc<SimulatedProvider>,
     admitted: AdmittedRequest,
@@ -65,7 +65,7 @@ async fn execute_with_fault(
     }
     let is_replay = admitted.response_to_replay.is_some();
     let (record, entry_number) = execute(provider, admitted, meta);
-    // After a write failure the change may or may not be on disk, so give the client no definite result.
+    // After a write failure the change may or may not be on disk, so report neither success nor failure.
     if provider.ledger.wait_durable(entry_number).await.is_err() {
         return Reply::ResetConnection;
     }

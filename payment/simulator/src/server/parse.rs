@@ -1,4 +1,5 @@
-//! Authenticates, routes, rate-limits and parses a request. A request that fails here is never executed.
+//! Authenticates, routes, rate-limits and parses a request to the Stripe simulator. A request that fails here
+//! is never executed.
 
 use http::Method;
 use tokio::time::Instant;
@@ -42,7 +43,7 @@ pub(super) fn parse_request(
     Ok(ParsedRequest { caller, route, operation, idempotency_key, params_digest: form.digest })
 }
 
-/// Returns the version in the `Stripe-Version` header, or the account's default.
+/// Returns the API version in the `Stripe-Version` header, or the default version if the header is absent.
 pub(super) fn requested_version(request: &IncomingRequest) -> Result<ApiVersion, ApiError> {
     match request.headers.get("stripe-version").map(|name| String::from_utf8_lossy(name.as_bytes())) {
         Some(name) => ApiVersion::parse(&name),

@@ -1,4 +1,4 @@
-//! The state of one account.
+//! The state of one simulated Stripe account.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -13,9 +13,9 @@ use crate::object::{
 /// A scheduled change to an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Timer {
-    /// Expires the authorization of this intent.
+    /// Expires the authorization of the PaymentIntent with this id.
     AuthorizationExpiry(String),
-    /// Applies the scheduled status change of this refund.
+    /// Applies the scheduled status change of the refund with this id.
     RefundTransition(String),
 }
 
@@ -34,12 +34,12 @@ pub(crate) struct AccountStore {
     pub(crate) payment_methods: ObjectTable<PaymentMethod>,
     pub(crate) idempotency_keys: IdempotencyKeys,
     pub(crate) pending_deliveries: HashMap<u64, PendingDelivery>,
-    /// Number of pending deliveries per event id.
+    /// Number of pending webhook deliveries per event id.
     pending_by_event: HashMap<String, u64>,
     /// Timers, ordered by due time. An entry is ignored if its object no longer has that due time.
     pub(crate) timers: BTreeSet<(i64, Timer)>,
-    /// Due time and serial number of each pending delivery that is not in flight. Entries can be stale, as in
-    /// `timers`.
+    /// Due time and serial number of each pending webhook delivery that is not in flight. Entries can be
+    /// stale, as in `timers`.
     pub(crate) delivery_queue: BTreeSet<(i64, u64)>,
 }
 

@@ -19,6 +19,7 @@ pub(crate) enum Change {
     Event(Box<Event>),
     Endpoint(Box<WebhookEndpoint>),
     Method(Box<PaymentMethod>),
+    /// The response stored for an idempotency key.
     Key(Box<StoredResponse>),
     Delivery(PendingDelivery),
     /// The delivery with this serial number was acknowledged or abandoned.
@@ -34,7 +35,7 @@ pub(crate) struct LedgerEntry {
     pub(crate) at: i64,
     /// Last serial number issued. Every object and webhook delivery gets a serial number.
     pub(crate) serial: u64,
-    /// Highest order number (the sequence number of a payment intent) reserved so far.
+    /// The highest sequence number reserved for a payment intent so far.
     pub(crate) orders: u64,
     pub(crate) changes: Vec<Change>,
 }

@@ -1,11 +1,11 @@
-//! Allocates order numbers, the sequence numbers by which fault scripts select payment intents.
+//! Numbers payment intents in sequence, so that a fault injection script can select an intent by number.
 //!
 //! A request that creates an intent reserves its number before it executes, so that a fault for that number
 //! applies to this request and not to a concurrent one.
 
 use std::collections::BTreeSet;
 
-/// An allocator of order numbers, starting at 1.
+/// An allocator of payment intent numbers, starting at 1.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct IntentNumberAllocator {
     last: u64,

@@ -1,7 +1,8 @@
-//! The in-memory state of each account.
+//! The in-memory state of each account of the simulated payment provider.
 //!
-//! Every mutation is a [`Change`] that holds the new value of an object. A [`Transaction`] groups the changes
-//! of one request or timer. The ledger (a write-ahead log) persists them for replay at startup.
+//! Every mutation is a [`Change`] that holds the new value of an object, such as a payment intent. A
+//! [`Transaction`] groups the changes of one request or timer. The changes are written to the ledger (a
+//! write-ahead log) and replayed at startup.
 
 mod account;
 mod change;

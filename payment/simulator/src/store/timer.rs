@@ -1,10 +1,11 @@
-//! Timers: authorization expiry and scheduled refund status changes.
+//! Fires the simulator's timers, which expire authorizations and change the status of refunds.
 
 use super::account::Timer;
 use super::transaction::Transaction;
 use crate::object::{EventObject, IntentStatus, RefundStatus};
 
-/// Fires a timer. Does nothing if the timer is stale, meaning that its object is no longer due at `due_at`.
+/// Fires a timer that was set for `due_at`. Does nothing if the authorization or refund is no longer due at
+/// that time.
 pub(crate) fn fire_timer(txn: &mut Transaction<'_>, due_at: i64, timer: &Timer) {
     match timer {
         Timer::AuthorizationExpiry(intent) if txn.store.authorization_expiry_ms(intent) == Some(due_at) => {

@@ -9,8 +9,8 @@ use crate::id;
 use crate::object::{Charge, Event, EventObject, Intent, Refund, WebhookEndpoint};
 use crate::version::API_VERSION;
 
-/// Maximum number of pending deliveries per account. Beyond it, events are stored but not sent, so that an
-/// unresponsive endpoint cannot exhaust memory.
+/// Maximum number of pending webhook deliveries per account. Beyond it, events are stored but not sent, so
+/// that an unresponsive endpoint cannot exhaust memory.
 const PENDING_DELIVERIES_MAX: usize = 100_000;
 /// Maximum number of objects in a ledger, so that the state fits in memory.
 const SERIAL_MAX: u64 = 20_000_000;
@@ -32,8 +32,8 @@ pub(crate) struct TransactionContext {
     /// Request id, if an API request started the transaction.
     pub(crate) request_id: Option<String>,
     pub(crate) idempotency_key: Option<String>,
-    /// If the request creates an intent, the sequence number reserved for that intent (its order number; see
-    /// [`IntentNumberAllocator`]).
+    /// If the request creates an intent, the sequence number reserved for that intent. Fault scripts select
+    /// intents by this number.
     pub(crate) intent_number: Option<u64>,
     /// Outcome forced by an injected fault.
     pub(crate) outcome_override: Option<OutcomeOverride>,
@@ -76,7 +76,7 @@ impl<'a> Transaction<'a> {
         self.counters.last_serial >= SERIAL_MAX
     }
 
-    /// Assigns and returns the order number reserved for the new intent.
+    /// Marks the sequence number that was reserved for the new intent as used, and returns it.
     pub(crate) fn assign_intent_number(&mut self) -> u64 {
         let number = self.context.intent_number.expect("create request has a reserved order number");
         self.counters.intent_numbers.assign(number);

@@ -1,4 +1,4 @@
-//! The background task that fires timers and sends pending webhook deliveries.
+//! The Stripe simulator's background task. It fires timers and sends pending webhook deliveries.
 
 use std::sync::Arc;
 
@@ -13,14 +13,14 @@ use crate::store::{Change, PendingDelivery};
 /// Maximum number of concurrent deliveries. Because it exceeds 1, delivery order is not guaranteed.
 const DELIVERIES_IN_FLIGHT_MAX: usize = 16;
 
-/// Runs until the provider stops. Deliveries in flight at that point are sent again after a restart.
+/// Runs until the simulator stops. Deliveries in flight at that point are sent again after a restart.
 pub(crate) async fn run(provider: Arc<SimulatedProvider>, client: reqwest::Client) {
     let mut in_flight = JoinSet::new();
     loop {
         let (requests, wake_at) =
             collect_due_deliveries(&provider, DELIVERIES_IN_FLIGHT_MAX - in_flight.len());
         if !requests.is_empty() {
-            // Never send an event that a crash could still lose.
+            // Wait until the events are on disk, so that a crash cannot lose an event that was already sent.
             if provider.ledger.wait_durable(provider.ledger.last_appended()).await.is_err() {
                 return;
             }
@@ -67,7 +67,8 @@ fn collect_due_deliveries(
     (requests, wake_at)
 }
 
-/// Removes and returns the next due delivery of an account, skipping stale queue entries.
+/// Removes and returns an account's next due delivery. Skips queue entries whose delivery has ended or was
+/// rescheduled.
 fn pop_due_delivery(state: &mut ProviderState, account: usize, now: i64) -> Option<PendingDelivery> {
     let store = state.stores.get_mut(account)?;
     while store.delivery_queue.first().is_some_and(|(due_at, _)| *due_at <= now) {

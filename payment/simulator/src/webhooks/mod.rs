@@ -1,4 +1,5 @@
-//! Webhook delivery: signed, at least once, unordered, and retried for up to three days.
+//! Sends the Stripe simulator's signed webhooks. Events arrive at least once and in any order. A failed
+//! delivery is retried for up to three days.
 
 mod dispatcher;
 mod send;

@@ -19,8 +19,9 @@ use crate::object::SigningSecret;
 use crate::render::Renderer;
 use crate::store::{AccountStore, PendingDelivery};
 
-/// Creates a client that trusts the system root certificates, if any, and those in the file `ca_file`. It does not
-/// follow redirects, so a 3xx counts as a failed delivery. Retries are left to the dispatcher.
+/// Creates a client that trusts the system root certificates, if any, and those in `ca_file`. It does not
+/// follow redirects, so a 3xx counts as a failed delivery. It never retries, because the simulator schedules
+/// webhook retries itself.
 pub(crate) fn new_client(ca_file: Option<&Path>, timeout: Duration) -> Result<Client, Error> {
     let tls = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
@@ -49,7 +50,7 @@ fn root_certificates(ca_file: Option<&Path>) -> Result<RootCertStore, Error> {
     Ok(roots)
 }
 
-/// A rendered and signed delivery.
+/// The signed HTTP request for one webhook delivery.
 #[derive(Debug)]
 pub(super) struct WebhookRequest {
     pub(super) account: usize,
@@ -96,7 +97,7 @@ impl WebhookRequest {
         match self.post(client).await {
             Ok(status) => status.is_success(),
             Err(error) => {
-                // The URL may contain credentials.
+                // Do not log the URL, because it may contain credentials.
                 tracing::debug!(event = %self.delivery.event, error = ?error.without_url(), "webhook delivery failed");
                 false
             }
@@ -119,8 +120,8 @@ impl WebhookRequest {
     }
 }
 
-/// Returns the `Stripe-Signature` header: one HMAC-SHA256 of `timestamp` (Unix seconds) and `body` per
-/// secret.
+/// Returns the `Stripe-Signature` header. For each secret, it holds one HMAC-SHA256 of `timestamp` (Unix
+/// seconds) and `body`.
 fn signature_header(secrets: &[&SigningSecret], timestamp: i64, body: &str) -> String {
     let mut header = format!("t={timestamp}");
     for secret in secrets {

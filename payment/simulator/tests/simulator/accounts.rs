@@ -1,4 +1,4 @@
-//! Accounts and API keys.
+//! Tests of the Stripe simulator's accounts and API keys.
 
 use crate::fixture::{INTENT_PARAMS, SimulatorFixture, authorize};
 

@@ -1,4 +1,4 @@
-//! The audit, in process and over HTTP.
+//! Tests the Stripe simulator's audit (a report of every payment object that it stores) and its clock routes.
 
 use simulator::{IntentStatus, RefundStatus};
 

@@ -1,4 +1,4 @@
-//! 3-D Secure.
+//! Tests the payment simulator's 3-D Secure cardholder authentication.
 
 use crate::fixture::{SimulatorFixture, authorize, create_intent};
 

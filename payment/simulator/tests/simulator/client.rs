@@ -137,8 +137,8 @@ impl TestClient {
     }
 }
 
-/// Returns a builder for a plain HTTP client. reqwest is built without a default crypto provider, so it needs
-/// a TLS configuration anyway.
+/// Returns a builder for a client that uses HTTP without TLS. The builder still needs a TLS configuration,
+/// because reqwest is compiled without a default crypto provider.
 fn http_builder() -> reqwest::ClientBuilder {
     let tls = rustls::ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
         .with_safe_default_protocol_versions()

@@ -1,4 +1,4 @@
-//! Confirmation tokens.
+//! Tests the Stripe simulator's confirmation tokens.
 
 use crate::client::{TestClient, TestResponse};
 use crate::fixture::{SimulatorFixture, create_intent};

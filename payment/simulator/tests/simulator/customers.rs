@@ -1,4 +1,4 @@
-//! Customers and their saved cards.
+//! Tests the Stripe simulator's customers and their saved cards.
 
 use crate::client::{TestClient, TestResponse};
 use crate::fixture::{SimulatorFixture, create_intent};

@@ -1,5 +1,5 @@
-//! Actions in Stripe's dashboard, which are API calls without metadata or an idempotency key, and the events
-//! that report them.
+//! Tests actions taken in Stripe's dashboard, and the events that report them. The tests imitate such an
+//! action with an API call that has no metadata and no idempotency key.
 
 use serde_json::{Value, json};
 use simulator::Account;

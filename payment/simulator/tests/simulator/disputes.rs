@@ -1,4 +1,4 @@
-//! Disputes.
+//! Tests the Stripe simulator's disputes (chargebacks).
 
 use serde_json::json;
 use simulator::DisputeStatus;
@@ -6,7 +6,7 @@ use simulator::DisputeStatus;
 use crate::client::{TestClient, TestResponse};
 use crate::fixture::{START_MS, SimulatorFixture, authorize, authorize_and_capture, event_types};
 
-/// Opens a dispute of the intent's charge, as the buyer's bank would.
+/// Disputes the charge of the PaymentIntent `intent`, as the buyer's bank would.
 async fn open_dispute(client: &TestClient, intent: &str, form: &[(&str, &str)]) -> TestResponse {
     client.post(&format!("/_simulator/payment_intents/{intent}/dispute"), form).await
 }

@@ -1,4 +1,4 @@
-//! Fault script validation.
+//! Tests the parsing of fault scripts, the TOML files that tell the payment simulator which faults to inject.
 
 use simulator::FaultScript;
 

@@ -1,4 +1,4 @@
-//! Fault injection as seen by a client.
+//! Tests what a client of the payment simulator sees when faults are injected.
 
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
@@ -42,7 +42,8 @@ async fn faults_apply_before_or_after_execution() {
         ("kind = 'conflict'", Ok(409), authorized, Ok(200), captured),
         ("kind = 'rate_limit'", Ok(429), authorized, Ok(200), captured),
         ("kind = 'lock_timeout'", Ok(429), authorized, Ok(200), captured),
-        // The 500 is stored, so a retry with the same key can never capture this intent.
+        // The 500 is stored under the idempotency key, so a retry with that key can never capture this
+        // intent.
         ("kind = 'error_before'", Ok(500), authorized, Ok(500), authorized),
         ("kind = 'error_after'", Ok(500), captured, Ok(500), captured),
     ] {
@@ -188,7 +189,8 @@ async fn concurrent_creates_get_their_own_faults() {
         .expect("fault for order 1 did not fire");
     fixture.client().post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(400);
     fixture.client().post_ok("/v1/payment_intents", INTENT_PARAMS).await;
-    // A retry after a lost response keeps order number 3 and does not create a fourth intent.
+    // In the script, `order = 3` selects the third intent. A retry after a lost response still matches that
+    // fault, and does not create a fourth intent.
     let keyed_client = fixture.client().with_idempotency_key("third");
     for response in ["first", "replayed"] {
         let result = keyed_client.try_post("/v1/payment_intents", INTENT_PARAMS).await;

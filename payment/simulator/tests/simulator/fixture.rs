@@ -1,4 +1,4 @@
-//! A test simulator with its own temporary directory.
+//! Runs the Stripe simulator in a temporary directory, and provides the requests that many tests send.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -11,7 +11,6 @@ use crate::client::{TestClient, TestResponse};
 /// Start time of the virtual clock: 2026-11-01.
 pub(crate) const START_MS: i64 = 1_793_491_200_000;
 
-/// A running simulator and its directory.
 pub(crate) struct SimulatorFixture {
     pub(crate) simulator: RunningSimulator,
     pub(crate) directory: TempDir,
@@ -47,7 +46,7 @@ impl SimulatorFixture {
         SimulatorFixture { simulator, directory }
     }
 
-    /// Shuts down cleanly and restarts from the ledger at the same address.
+    /// Shuts the simulator down cleanly, and restarts it at the same address from the data that it has saved.
     pub(crate) async fn restart(self) -> SimulatorFixture {
         let listen = self.simulator.address;
         self.simulator.shutdown().await;
@@ -70,7 +69,7 @@ impl SimulatorFixture {
     }
 }
 
-/// Parameters for an unconfirmed card intent with manual capture.
+/// Parameters that create an unconfirmed payment intent for a card, with manual capture.
 pub(crate) const INTENT_PARAMS: &[(&str, &str)] = &[
     ("amount", "2000"),
     ("currency", "usd"),

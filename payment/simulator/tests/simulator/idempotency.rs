@@ -1,4 +1,4 @@
-//! Idempotency keys.
+//! Tests how the Stripe simulator handles idempotency keys.
 
 use std::time::{Duration, Instant};
 
@@ -73,7 +73,8 @@ async fn concurrent_duplicate_gets_conflict() {
             client.try_post("/v1/payment_intents", INTENT_PARAMS).await.map(|response| response.status)
         })
     };
-    // Once the fault has fired, the first request stays in flight until the simulator stops.
+    // Wait until the one-hour delay has caught the first request. That request then stays in flight until the
+    // simulator stops.
     let deadline = Instant::now() + Duration::from_secs(20);
     while fixture.simulator.fault_counts() != [1] {
         assert!(Instant::now() < deadline, "first request never arrived");

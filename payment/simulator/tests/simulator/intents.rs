@@ -1,4 +1,4 @@
-//! The payment intent lifecycle.
+//! Tests the lifecycle of a payment intent in the Stripe simulator.
 
 use crate::client::TestClient;
 use crate::fixture::{INTENT_PARAMS, START_MS, SimulatorFixture, authorize, authorize_and_capture};

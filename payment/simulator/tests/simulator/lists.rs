@@ -1,4 +1,4 @@
-//! List pagination and filters.
+//! Tests pagination and filters on the list endpoints of the Stripe simulator.
 
 use crate::client::TestClient;
 use crate::fixture::{INTENT_PARAMS, START_MS, SimulatorFixture, authorize_and_capture};

@@ -1,4 +1,4 @@
-//! Black-box tests of the simulator over HTTP on loopback.
+//! Black-box tests of the Stripe simulator, over HTTP on loopback.
 
 mod accounts;
 mod audit;

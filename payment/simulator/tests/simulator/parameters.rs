@@ -1,4 +1,5 @@
-//! Parameter validation. The error names the offending parameter and is not stored under the idempotency key.
+//! Tests of request parameter validation. A validation error names the offending parameter and is not stored
+//! under the request's idempotency key.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! Rate limits.
+//! Tests the Stripe simulator's rate limits per account and per endpoint.
 
 use simulator::ApiRateLimits;
 

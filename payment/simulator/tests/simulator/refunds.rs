@@ -1,4 +1,4 @@
-//! Refunds.
+//! Tests the Stripe simulator's refund endpoints.
 
 use crate::fixture::{SimulatorFixture, authorize, authorize_and_capture};
 

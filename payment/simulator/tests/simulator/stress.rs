@@ -1,6 +1,6 @@
-//! Stress test in which any request, including a replay, may be reset or stalled while clients time out
-//! early. A client that keeps retrying with the same key must get a response, and each operation must execute
-//! exactly once.
+//! Stress test of the Stripe simulator. Any request, including a retry, may be reset or stalled, and clients
+//! time out early. A client that keeps retrying with the same idempotency key must get a response, and each
+//! operation must execute exactly once.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! API version selection and the differences between versions.
+//! Tests how the simulator selects a Stripe API version, and how the versions differ.
 
 use simulator::API_VERSION;
 
@@ -48,7 +48,7 @@ async fn unsupported_version_is_rejected_without_effect() {
         assert!(refused.str_at("/error/message").contains(version), "{}", refused.text);
         assert!(refused.header("request-id").is_some_and(|id| id.starts_with("req_")));
     }
-    // None of the errors was stored under the key.
+    // The errors were not stored under the idempotency key, so this request is executed and not replayed.
     let created = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     assert_eq!(created.header("idempotent-replayed"), None);
     let listed = fixture.client().get_ok("/v1/payment_intents").await;

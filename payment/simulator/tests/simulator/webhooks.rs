@@ -1,4 +1,4 @@
-//! Webhooks.
+//! Tests how the Stripe simulator signs, filters and retries webhook deliveries.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

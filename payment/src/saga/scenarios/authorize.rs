@@ -1,4 +1,5 @@
-//! Authorization scenarios: wait for the rate limiter's permit, then create, confirm and poll the intent.
+//! Tests how the payment saga authorizes a payment. The saga waits for a permit from the rate limiter, then
+//! creates, confirms and polls a Stripe payment intent.
 
 use engine::UnixMillis;
 use engine::types::saga::{PaymentTaskStep, ProviderResult};

@@ -1,5 +1,5 @@
-//! Injects crashes, faults and concurrent leaders at every step. The payment saga must finish and leave at
-//! most one unrefunded charge.
+//! Injects crashes, faults and concurrent leaders at every step of the payment saga. The saga must finish and
+//! leave at most one unrefunded charge.
 
 use engine::types::saga::PaymentTaskStep;
 use engine::{ShardId, UnixMillis};
@@ -52,8 +52,9 @@ impl CrashScenario {
         self.leaders = vec![current];
     }
 
-    /// Runs one action of the leader at index `leader`, or advances time if it has none. Unless
-    /// `delivers_result` is set, the leader never learns the result of a call or report.
+    /// Runs one action of the leader at index `leader`, or advances time if it has none. An action may call
+    /// the provider or report a result to the reservation. If `delivers_result` is false, the leader never
+    /// learns the outcome.
     fn run_next_action(&mut self, leader: usize, fault: Fault, delivers_result: bool) {
         let (core, actions) = &mut self.leaders[leader];
         actions.extend(core.take_actions());
@@ -91,7 +92,8 @@ impl CrashScenario {
         }
     }
 
-    /// Sends the current task to the current leader only.
+    /// Sends the reservation's pending payment task to the current leader. Deposed leaders keep their stale
+    /// task.
     fn sync_tasks(&mut self) {
         let task = self.model.task();
         let (core, _) = self.leaders.last_mut().expect("there is a leader");
@@ -183,8 +185,8 @@ fn recovers_from_random_faults() {
                 _ => {}
             }
         }
-        // A leader that missed a result would wait forever. A missed result models a crash, so elect a
-        // successor.
+        // A leader that missed a result would wait forever. In production only a crash loses a result, so
+        // elect a successor.
         scenario.elect_leader();
         scenario.finish_and_verify(seed);
     }

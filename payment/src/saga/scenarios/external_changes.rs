@@ -1,6 +1,7 @@
-//! Scenarios for changes made outside flashsale: partial captures, refunds in the dashboard, and disputes.
+//! Tests how the payment saga handles changes made at the payment provider: partial captures, refunds in the
+//! provider's dashboard, and disputes.
 //!
-//! A sync reads an order's captured amount, refunds and disputes from the provider.
+//! The saga detects them in a sync step, which reads an order's captured amount, refunds and disputes.
 
 use engine::UnixMillis;
 use engine::saga::{ObservedPayment, PaymentTask, PaymentTaskStep, ProviderResult};
@@ -33,7 +34,7 @@ fn dispute_page_outcome(disputes: &[Value]) -> CallOutcome {
     ))
 }
 
-/// Answers the three reads of a sync with a payment that has no refunds or disputes.
+/// Answers the sync step's three provider calls with a fully captured payment without refunds or disputes.
 fn respond_unchanged(harness: &mut SagaCoreHarness) {
     harness.respond_to_call(Endpoint::GetIntent, captured_intent_outcome(PRICE));
     harness.respond_with_refunds(&[]);

@@ -1,4 +1,4 @@
-//! In-memory provider with intents, refunds and idempotency keys. The integration tests cover real HTTP.
+//! An in-memory fake of Stripe with payment intents, refunds and idempotency keys. It uses no HTTP.
 
 use std::collections::BTreeMap;
 
@@ -22,9 +22,9 @@ pub(super) enum Fault {
 
 #[derive(Debug, Default)]
 pub(super) struct FakeProvider {
-    /// Status of each intent.
+    /// The status of each payment intent. Index `n` belongs to the intent `pi_n`.
     pub(super) intent_statuses: Vec<&'static str>,
-    /// Intent index and status of each refund.
+    /// For each refund, the index of its payment intent and the refund's status.
     pub(super) refunds: Vec<(usize, &'static str)>,
     /// The first request and its outcome, by idempotency key.
     stored_responses: BTreeMap<String, (String, CallOutcome)>,
@@ -119,7 +119,7 @@ impl FakeProvider {
         self.get_refund(self.refunds.len() - 1)
     }
 
-    /// Returns a refund, then advances it to its final status if it is pending.
+    /// Returns a refund as it is now. A pending refund then gets its final status, which the next read sees.
     fn get_refund(&mut self, index: usize) -> CallOutcome {
         let value = self.refund_json(index);
         if self.refunds[index].1 == "pending" {

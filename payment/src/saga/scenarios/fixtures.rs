@@ -1,4 +1,4 @@
-//! Builders for tasks, provider objects and call outcomes.
+//! Test fixtures for payment sagas: payment tasks, Stripe objects, and the outcomes of calls to Stripe.
 
 use engine::types::saga::{PaymentTask, PaymentTaskStep, ProviderResult, SagaTasks};
 use engine::types::text::{
@@ -11,7 +11,6 @@ use crate::client::{CallOutcome, Decline, ErrorCode, ProviderObject, RefusedRequ
 
 pub(super) const SHARD: ShardId = ShardId(3);
 pub(super) const START_TIME: UnixMillis = UnixMillis(1_763_856_000_000);
-/// Authorization deadline.
 pub(super) const AUTHORIZATION_DEADLINE: UnixMillis = UnixMillis(START_TIME.0 + 120_000);
 pub(super) const PRICE: u64 = 99_900;
 
@@ -19,7 +18,7 @@ pub(super) fn reservation_id() -> ReservationId {
     ReservationId::new(SHARD, START_TIME.0, 1)
 }
 
-/// Wraps `tasks` as the complete task list of the test reservation.
+/// Wraps `tasks` as the complete task list of the reservation whose id is [`reservation_id`].
 pub(super) fn saga_tasks(tasks: Vec<PaymentTask>) -> Vec<SagaTasks> {
     vec![SagaTasks { reservation: reservation_id(), tasks }]
 }
@@ -124,7 +123,7 @@ fn merge_json(mut object: Value, extra: Value) -> Value {
     object
 }
 
-/// Returns a successful outcome whose intent has `status` and the `extra` fields.
+/// Returns the outcome of a successful call whose PaymentIntent has `status` and the `extra` fields.
 pub(super) fn intent_outcome_with_fields(status: &str, extra: Value) -> CallOutcome {
     let object = json!({"id": "pi_1", "status": status, "amount": PRICE, "currency": "usd"});
     let object = serde_json::from_value(merge_json(object, extra)).expect("an intent");
@@ -135,7 +134,7 @@ pub(super) fn intent_outcome(status: &str) -> CallOutcome {
     intent_outcome_with_fields(status, json!({}))
 }
 
-/// Returns a successful outcome whose intent has captured the amount `received`.
+/// Returns the outcome of a successful call whose PaymentIntent has captured the amount `received`.
 pub(super) fn captured_intent_outcome(received: u64) -> CallOutcome {
     intent_outcome_with_fields("succeeded", json!({"amount_received": received}))
 }

@@ -1,4 +1,5 @@
-//! Test harness that steps through the actions of a [`SagaCore`] under a manual clock.
+//! Test harness that steps through the actions of the payment saga's state machine, [`SagaCore`], under a
+//! manual clock.
 
 use std::collections::VecDeque;
 
@@ -16,14 +17,14 @@ pub(super) struct SagaCoreHarness {
     pub(super) now: UnixMillis,
     actions: VecDeque<SagaAction>,
     pub(super) alarms: Vec<AlarmCause>,
-    /// Number of alarms that were marked as repeats.
+    /// Number of alarms that had the same cause as their task's previous alarm.
     pub(super) repeated_alarm_count: usize,
     pending_call: Option<OperationId>,
 }
 
 impl SagaCoreHarness {
-    /// Creates a core that has just become leader of a shard at time `START_TIME`. The shard's only task is at
-    /// `step`.
+    /// Creates a harness whose node has just become leader of a shard at `START_TIME`. The shard's only
+    /// payment task is at `step`.
     pub(super) fn with_step(step: PaymentTaskStep) -> SagaCoreHarness {
         SagaCoreHarness::with_task(task_at_step(step), START_TIME)
     }
@@ -42,7 +43,7 @@ impl SagaCoreHarness {
         harness
     }
 
-    /// Returns the next action, collecting any alarms before it.
+    /// Returns the next action that is not an alarm. Alarms before it are added to `alarms`.
     pub(super) fn next_action(&mut self) -> Option<SagaAction> {
         loop {
             self.actions.extend(self.core.take_actions());
@@ -79,7 +80,7 @@ impl SagaCoreHarness {
         self.core.on_call_outcome(self.now, op_id, outcome);
     }
 
-    /// Expects a start permit request and grants or denies it.
+    /// Expects a request for the rate limiter's permission to start a payment, and grants or denies it.
     pub(super) fn resolve_start_permit(&mut self, is_granted: bool) {
         match self.next_action() {
             Some(SagaAction::AwaitStart(op_id, ..)) => self.core.on_start_permit(self.now, op_id, is_granted),
@@ -96,12 +97,12 @@ impl SagaCoreHarness {
         self.respond_to_call(Endpoint::ListRefunds, refund_page_outcome(refunds, false))
     }
 
-    /// Delivers webhook event `number` for the otherwise unchanged task.
+    /// Replaces the shard's tasks with one task at `step`, for which webhook event `number` is pending.
     pub(super) fn deliver_webhook_event(&mut self, step: PaymentTaskStep, number: u64) {
         self.set_tasks(vec![PaymentTask { pending_event: Some(number), ..task_at_step(step) }]);
     }
 
-    /// Accepts all pending reports and returns their results.
+    /// Accepts the saga's pending reports to the shard, and returns the provider results in them.
     pub(super) fn take_results(&mut self) -> Vec<ProviderResult> {
         self.take_reports().into_iter().map(|(_, result)| result).collect()
     }
@@ -146,7 +147,6 @@ impl SagaCoreHarness {
         elapsed
     }
 
-    /// Returns whether no action is pending.
     pub(super) fn is_idle(&mut self) -> bool {
         self.next_action().is_none()
     }

@@ -1,5 +1,5 @@
-//! Scenario tests for the saga core: how it handles each call outcome, and that no crash or fault loses or
-//! duplicates a payment.
+//! Scenario tests of the payment saga's decision logic. They check how it handles each outcome of a call to
+//! the payment provider, and that no crash or fault loses or duplicates a payment.
 
 mod authorize;
 mod crash;

@@ -9,11 +9,11 @@ use super::harness::SagaCoreHarness;
 use crate::client::Endpoint;
 use crate::saga::AlarmCause;
 
-/// An amount below the price.
+/// An amount below `PRICE`, the full amount of the test payment.
 const PARTIAL_AMOUNT: u64 = 600;
 
-/// Runs a compensation whose recorded refund succeeded for `PARTIAL_AMOUNT`. `refunds` holds all refunds of
-/// the intent, and `captured` is the captured amount.
+/// Runs a compensation in which the saga's own refund has succeeded for `PARTIAL_AMOUNT`. The provider lists
+/// `refunds` for the payment intent, and reports `captured` as the captured amount.
 fn harness_after_partial_refund(refunds: &[Value], captured: u64) -> SagaCoreHarness {
     let mut harness = SagaCoreHarness::with_step(compensate_step(Some("re_1")));
     harness.respond_to_call(Endpoint::GetRefund, refund_outcome("re_1", "succeeded", PARTIAL_AMOUNT));

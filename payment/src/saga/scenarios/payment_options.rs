@@ -1,4 +1,5 @@
-//! Request bodies for confirmation tokens, saved cards, receipts and the shop's reference.
+//! Tests how the payment saga sends optional fields to the payment provider: confirmation tokens, customer
+//! ids, receipt emails and the merchant's order reference.
 
 use engine::saga::{IntentOptions, PaymentOptions, PaymentTask, PaymentTaskStep, ProviderResult};
 use serde_json::json;

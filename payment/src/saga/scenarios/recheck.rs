@@ -1,5 +1,5 @@
-//! Recheck scenarios: a succeeded refund is polled periodically, because it can still fail at the bank and
-//! the webhook event may be lost.
+//! Tests refund rechecks. A refund that succeeded can still fail at the bank, and the webhook event about
+//! that failure may be lost. The payment saga therefore keeps polling (rechecks) the refund.
 
 use engine::types::saga::{PaymentTask, ProviderResult};
 use engine::{DurationMillis, UnixMillis};

@@ -1,4 +1,5 @@
-//! In-memory model of a reservation's saga state: the current step and its transitions.
+//! Stands in for the shard in payment saga tests. It tracks one reservation's current payment step, and
+//! advances the step when the saga reports a result.
 
 use engine::types::saga::{PaymentTask, PaymentTaskReport, PaymentTaskStep, ProviderResult};
 use engine::types::text::IntentId;
@@ -71,7 +72,8 @@ impl ReservationModel {
         ReportStatus::Accepted
     }
 
-    /// Expires the payment. An intent that may be authorized is cancelled; an existing order is unaffected.
+    /// Gives up on the payment. If its PaymentIntent might have been authorized, the next step cancels the
+    /// intent. A payment that has already produced an order is unaffected.
     pub(super) fn abandon_payment(&mut self) {
         let next_step = match self.step.take() {
             Some(PaymentTaskStep::Start | PaymentTaskStep::Create { .. }) => None,

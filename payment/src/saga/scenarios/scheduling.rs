@@ -1,4 +1,5 @@
-//! Scheduling scenarios: backoff, polling, webhook events and cancellation.
+//! Tests when the payment saga calls Stripe: backoff, polling, webhook events and cancellation. A *report* is
+//! a call's result, which the saga sends to the shard that owns the payment.
 
 use std::time::Duration;
 

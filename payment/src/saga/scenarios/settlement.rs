@@ -1,5 +1,5 @@
-//! Scenarios after authorization: capture, cancel, refund, and compensate (refund a charge that has no
-//! order).
+//! Tests the payment saga's steps after authorization: capture, cancellation, refund and compensation. A
+//! compensation refunds a charge that has no order.
 
 use engine::UnixMillis;
 use engine::types::saga::ProviderResult;

@@ -70,8 +70,8 @@ impl Inode {
         self.unsynced_writes.clear();
     }
 
-    /// Picks an outcome for each unsynced write: lost, complete, a prefix only, some sectors only, or
-    /// garbled.
+    /// Simulates a crash. Each unsynced write is randomly lost, kept, cut to a prefix, kept only in some
+    /// sectors, or garbled.
     pub(super) fn crash(&mut self, rng: &mut SplitMix64) {
         for write in std::mem::take(&mut self.unsynced_writes) {
             match rng.next_below(5) {

@@ -19,8 +19,8 @@ use crate::blocking::lock;
 #[derive(Clone, Default)]
 pub struct SimDisk {
     shared: Arc<SharedDiskState>,
-    /// Value of the boot counter when this handle was created. Each crash or kill increments the counter,
-    /// which invalidates the handle. `None` if the handle is always valid.
+    /// The disk's boot count when this handle was created. Each simulated crash or process kill increments
+    /// the disk's count, and so invalidates the handle. `None` if the handle is always valid.
     boot_count: Option<u64>,
 }
 

@@ -8,12 +8,12 @@ use super::inode::{Inode, InodeId};
 
 #[derive(Default)]
 pub(super) struct DiskState {
-    /// Boot counter. Each crash or kill increments it, which invalidates files opened earlier.
+    /// Incremented by each simulated crash or process kill, which invalidates the files opened earlier.
     pub(super) boot_count: u64,
     pub(super) dirs: BTreeSet<PathBuf>,
     /// Directory entries as seen by the running process, including unsynced changes.
     pub(super) dir_entries: BTreeMap<PathBuf, InodeId>,
-    /// Directory entries on the device.
+    /// Directory entries that have been synced, and therefore survive a power failure.
     pub(super) durable_dir_entries: BTreeMap<PathBuf, InodeId>,
     /// Directory changes since the last sync of their directory, oldest first.
     pub(super) unsynced_changes: Vec<DirChange>,
@@ -32,7 +32,7 @@ pub(super) struct DirChange {
 }
 
 impl DiskState {
-    /// Fails if the power is off or if `boot` is not the current boot.
+    /// Fails if the power is off, or if the process has crashed or been killed since boot number `boot`.
     pub(super) fn check_alive(&self, boot: Option<u64>) -> io::Result<()> {
         if self.faults.is_powered_off() {
             return Err(io::Error::other("simulated power failure"));

@@ -1,8 +1,8 @@
-//! Feeds one shard's appends (`AppendEntries` requests) on one connection to openraft in arrival order,
-//! without waiting for an append to be durable before submitting the next append.
+//! Passes appends (`AppendEntries` requests) to openraft in arrival order. Each queue serves one shard on one
+//! connection. An append is submitted without waiting for the previous append to be durable.
 //!
-//! A *replication stream* is a sequence of pipelined appends with one id. If an append fails, the later
-//! appends of that stream are refused.
+//! A *replication stream* is a sequence of pipelined appends with the same `stream_id`. If an append fails,
+//! the later appends of that stream are refused.
 
 use std::collections::VecDeque;
 use std::pin::{Pin, pin};
@@ -17,8 +17,8 @@ use super::responder::Responder;
 use crate::peer::{Refusal, wire};
 use crate::types::RaftTypes;
 
-/// Maximum number of queued appends. The same limit applies to appends submitted to openraft. It is twice the
-/// default of `Options::appends_in_flight_max`.
+/// Maximum number of queued appends, and also of appends in flight in openraft. The value is twice the number
+/// that a sender keeps in flight by default (`Options::appends_in_flight_max`).
 const QUEUED_APPENDS_MAX: usize = 128;
 
 #[derive(Debug)]
@@ -43,7 +43,8 @@ impl AppendQueue {
         (Self { appends }, serve_appends(handler, shard, queued))
     }
 
-    /// Queues an append or refuses it. Never blocks the connection's reader.
+    /// Queues an append or refuses it. Never waits, so that the task that reads the connection is not
+    /// blocked.
     pub(super) fn push(&self, incoming: IncomingAppend) {
         match self.appends.try_send(incoming) {
             Ok(()) => {}
@@ -108,7 +109,8 @@ enum PipelineExit {
 }
 
 impl AppendPipeline {
-    /// Submits an append to openraft. The channel is never full, because at most `QUEUED_APPENDS_MAX` are in flight.
+    /// Submits an append to openraft. The `input` channel is never full, because at most `QUEUED_APPENDS_MAX`
+    /// appends are in flight.
     fn submit(&mut self, incoming: IncomingAppend) {
         let IncomingAppend { append, responder, .. } = incoming;
         match self.input.try_send(append) {
@@ -146,7 +148,8 @@ impl AppendPipeline {
         }
     }
 
-    /// Responds to the oldest append. Returns `false` if it failed, which ends openraft's stream.
+    /// Responds to the oldest append. Returns `false` if that append failed. A failure ends openraft's
+    /// stream.
     async fn respond<E: std::fmt::Display>(
         &mut self,
         result: Option<Result<StreamAppendResult<RaftTypes>, E>>,

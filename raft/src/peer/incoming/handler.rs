@@ -1,4 +1,4 @@
-//! Interface between the peer server and the node.
+//! The trait through which the server for peer connections passes incoming requests to the application.
 
 use std::io;
 use std::time::Duration;
@@ -40,9 +40,11 @@ pub trait PeerRequestHandler: Send + Sync + 'static {
     /// refused, and its sender retries. Must be cheap: it runs in the connection's read loop.
     fn on_unknown_shard(&self, _shard: u16, _is_from_leader: bool) {}
 
-    /// Returns whether `node` is known to belong to this cluster. If it is not, its instance id (the id of
-    /// its data directory) is recorded in the peer registry only once it sends a Raft message. Must be cheap:
-    /// it runs in the connection's read loop.
+    /// Returns whether `node` is known to belong to this cluster. Must be cheap: it runs in the connection's
+    /// read loop.
+    ///
+    /// The server records the id of each peer's data directory. For an unknown node, the server postpones
+    /// this until that node sends a Raft message.
     fn knows_node(&self, _node: NodeId) -> bool {
         true
     }
@@ -60,7 +62,8 @@ pub trait PeerRequestHandler: Send + Sync + 'static {
         meta: &SnapshotMeta,
     ) -> impl Future<Output = io::Result<Self::Sink>> + Send;
 
-    /// Handles a call without spawning a task and returns `None`, or hands it back for [`PeerRequestHandler::call`].
+    /// Tries to handle a call without spawning a task. Returns `None` if it took the call. Otherwise it
+    /// returns its arguments, and the server runs [`PeerRequestHandler::call`].
     ///
     /// Must be fast: it runs in the connection's read loop. An implementation that keeps the responder must
     /// enforce the caller's deadline.

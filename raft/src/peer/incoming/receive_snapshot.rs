@@ -15,7 +15,8 @@ use super::responder::Responder;
 use crate::peer::{Refusal, SnapshotSink, wire};
 use crate::types::{RaftTypes, SnapshotMeta, Vote};
 
-/// Maximum number of queued `SnapshotMessage`s. The sender waits for each response before sending the next.
+/// Maximum number of queued `SnapshotMessage`s. A short queue is enough, because the peer waits for each
+/// response before it sends the next message.
 const QUEUED_PARTS_MAX: usize = 2;
 
 /// Metadata from the first message of a snapshot transfer.
@@ -36,7 +37,7 @@ pub(super) enum SnapshotMessage {
 /// Conditions that abort a transfer.
 #[derive(Debug, Clone)]
 pub(super) struct SnapshotTransferLimits {
-    /// Timeout for the next part.
+    /// Timeout for the next `SnapshotMessage`.
     pub(super) idle_timeout: Duration,
     /// Timeout for openraft to install the snapshot.
     pub(super) install_timeout: Duration,
@@ -52,7 +53,8 @@ pub(super) struct IncomingSnapshot {
 }
 
 impl IncomingSnapshot {
-    /// Returns the transfer and the future that runs it. `responder` belongs to the initial request.
+    /// Returns the transfer and the future that runs it. `responder` answers the request that started the
+    /// transfer.
     pub(super) fn new<H: PeerRequestHandler>(
         handler: Arc<H>,
         info: SnapshotTransferInfo,
@@ -64,12 +66,13 @@ impl IncomingSnapshot {
         (Self { shard, parts }, receive_and_install(handler, info, responder, queued, limits))
     }
 
-    /// Returns whether the transfer still accepts parts.
+    /// Returns whether the transfer still accepts messages.
     pub(super) fn is_open(&self) -> bool {
         !self.parts.is_closed()
     }
 
-    /// Queues a part or refuses it. Never blocks the connection's reader.
+    /// Queues a message, or refuses it if the queue is full or closed. Never blocks the connection's read
+    /// loop.
     pub(super) fn push(&self, part: SnapshotMessage, responder: Responder) {
         if let Err(error) = self.parts.try_send((part, responder)) {
             let (mpsc::error::TrySendError::Full((_, responder))

@@ -19,14 +19,15 @@ pub(super) struct ResponseSink {
     pub(super) counters: Arc<Counters>,
 }
 
-/// Sends the response to one request. Dropping it refuses the request, sparing the caller a timeout.
+/// Sends the response to one request. Dropping the responder refuses the request, so that the caller need not
+/// wait for a timeout.
 #[derive(Debug)]
 pub(super) struct Responder {
     sink: Arc<ResponseSink>,
     priority: Priority,
     request_id: u64,
-    /// The request's share of the in-flight limit. Released before the response is sent, so that the caller's
-    /// next request is not refused as busy.
+    /// The request's share of the connection's limit on in-flight requests. The permit is released before the
+    /// response is sent, so that the caller's next request is not refused as busy.
     permit: Option<BudgetPermit>,
     has_responded: bool,
 }

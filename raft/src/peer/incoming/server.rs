@@ -84,8 +84,9 @@ impl Server {
         &self.counters
     }
 
-    /// Closes the listener and all connections, and waits for their tasks. In-flight requests are dropped and
-    /// later responses from [`PeerRequestHandler::call_inline`] are discarded, so callers see a lost connection.
+    /// Closes the listener and all connections, and waits for their tasks. Requests in flight get no
+    /// response, even if [`PeerRequestHandler::call_inline`] produces one later. Their senders see a lost
+    /// connection.
     pub async fn shutdown(self) {
         self.stop.cancel();
         if let Err(error) = self.accept_task.await {
@@ -168,8 +169,8 @@ impl<H: PeerRequestHandler> Acceptor<H> {
         if reason.is_protocol_violation() {
             increment(&self.counters.protocol_violations);
         }
-        // A normal close needs no warning. `PeerPool::call_once` closes its connection after every call, and if
-        // a member is down, this node's outgoing connection to it logs the outage.
+        // A normal close needs no warning. Peers that use `PeerPool::call_once` close the connection after
+        // every call. If the peer went down, this node's outgoing connection to it logs the outage.
         if matches!(reason, CloseReason::Closed | CloseReason::Stopping) {
             tracing::debug!(node, %address, %reason, "closed");
             return;

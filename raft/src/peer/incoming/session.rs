@@ -69,7 +69,7 @@ impl CloseReason {
 struct Session<H> {
     handler: Arc<H>,
     from: NodeId,
-    /// `None` once the peer's instance id (the id of its data directory) is recorded in the peer registry.
+    /// Set until the peer registry has recorded which data directory (instance id) the peer runs on.
     unregistered_peer: Option<UnregisteredPeer>,
     options: Arc<Options>,
     response_sink: Arc<ResponseSink>,
@@ -81,7 +81,8 @@ struct Session<H> {
     snapshots: HashMap<u64, IncomingSnapshot>,
     /// All tasks of this connection except snapshot transfers. Aborted when the connection closes.
     tasks: JoinSet<()>,
-    /// Snapshot transfer tasks. Stopped through `closed`, because a disk write cannot be aborted.
+    /// Snapshot transfer tasks. They are stopped by cancelling `closed`, because a disk write cannot be
+    /// aborted.
     snapshot_tasks: TaskTracker,
     closed: CancellationToken,
 }
@@ -154,9 +155,10 @@ impl<H: PeerRequestHandler> Session<H> {
     }
 
     /// Dispatches a frame from a peer that may not be in the peer registry yet. First registers the peer if
-    /// the frame is a Raft message, or if the peer belongs to the cluster and is not merely probing this
-    /// node. Every ping repeats this check, so a node that is waiting to join is registered soon after it is
-    /// added to the cluster.
+    /// the frame is a Raft message, or if the peer is a cluster member and this is not just a probe
+    /// connection.
+    ///
+    /// Pings also come through here, so a joining node is registered soon after it becomes a member.
     async fn dispatch_unregistered(
         &mut self,
         peer: UnregisteredPeer,
@@ -188,13 +190,14 @@ impl<H: PeerRequestHandler> Session<H> {
                         }
                     }
                     Ok(None) => return CloseReason::Closed,
-                    // Peers close a TLS connection without `close_notify`.
+                    // Peers close TLS connections without `close_notify`, so this is a normal close.
                     Err(ReadError::Io(error)) if error.kind() == ErrorKind::UnexpectedEof => return CloseReason::Closed,
                     Err(error) => return error.into(),
                 },
                 Some(finished) = self.tasks.join_next() => self.reap_finished_tasks(finished),
                 _ = ticks.tick() => {
-                    // Wait twice as long as the peer does: it sends the pings, so it should notice first.
+                    // The peer sends the pings, so it should be the first to detect a dead connection. This
+                    // side therefore waits twice as long.
                     if silent_intervals > 2 * self.options.silent_intervals_max {
                         return CloseReason::IdleTimeout;
                     }

@@ -32,8 +32,8 @@ pub(super) struct Follower {
 }
 
 impl SentAppend {
-    /// Drops the entries of `append` that do not fit in a frame, which openraft allows. Returns the
-    /// `SentAppend` for the remaining entries, and whether all entries fit.
+    /// Drops the entries of `append` that do not fit in a frame. openraft allows sending only a prefix of the
+    /// entries. Returns the `SentAppend` for the remaining entries, and whether all entries fit.
     ///
     /// # Errors
     /// Returns [`Error::TooLarge`] if the first entry does not fit.
@@ -59,7 +59,8 @@ impl SentAppend {
         ))
     }
 
-    /// Decodes the response and checks that it refers to this append, which openraft assumes.
+    /// Decodes the response and checks that it refers to this append, because openraft does not check that
+    /// itself.
     pub(super) fn check_response(&self, body: &[u8]) -> Result<StreamAppendResult<RaftTypes>, Error> {
         let Follower { node, shard, match_index, .. } = &self.follower;
         let response: StreamAppendResult<RaftTypes> =

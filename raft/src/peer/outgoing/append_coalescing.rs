@@ -1,4 +1,4 @@
-//! Decides which appends (`AppendEntries` requests) can be delayed and coalesced (ADR 27).
+//! Decides which appends (`AppendEntries` requests) can be delayed and coalesced.
 
 use std::time::Duration;
 
@@ -8,8 +8,8 @@ use tokio::time::Instant;
 use super::append::{Follower, last_log_id};
 use crate::types::{LogId, NodeId, RaftTypes};
 
-/// Delay for messages that no client waits for. Coalescing pays off because a message costs both sides about
-/// the same regardless of size.
+/// Delay for messages that no client waits for. Coalescing pays off because a small message costs the leader
+/// and the follower about as much as a large one.
 ///
 /// Two kinds of append are delayed: entries for a follower that the quorum does not need, and appends that
 /// only carry a commit index. Clients do not wait for a follower to learn the commit index, because the
@@ -35,12 +35,12 @@ pub(super) fn can_defer_commit(
 }
 
 /// Returns whether the entries after `append` can be delayed. They can be if the leader is committing without
-/// `follower`, and `append` covers all committed entries. openraft reads the log only when polled for the
-/// next append, so the delayed entries form one batch.
+/// `follower`, and `append` reaches at least the commit index. openraft reads the log only when it is polled
+/// for the next append, so the entries that accumulate during the delay are sent as one batch.
 ///
-/// Entries are never delayed for the first followers in `Members::failover_order`, as many as the leader
-/// needs for a quorum. These followers are the leader's preferred successors, and a node that lacks entries
-/// cannot be elected.
+/// Entries are never delayed for the leader's preferred successors, because a node that lacks entries cannot
+/// be elected. The preferred successors are the first followers in `Members::failover_order`, as many as the
+/// leader needs for a quorum.
 pub(super) fn can_delay_entries(append: &AppendEntriesRequest<RaftTypes>, follower: &Follower) -> bool {
     let leader = append.vote.leader_id;
     let Some((acked, committed)) = follower.match_index.get(leader).zip(append.leader_commit) else {
@@ -52,7 +52,8 @@ pub(super) fn can_delay_entries(append: &AppendEntriesRequest<RaftTypes>, follow
 }
 
 impl Follower {
-    /// Returns whether `leader` and the failover candidates ahead of this follower already form a quorum.
+    /// Returns whether `leader` can form a quorum from the followers that precede this one in the failover
+    /// order.
     fn is_outside_quorum(&self, leader: NodeId) -> bool {
         let candidates = self.membership.failover_order(leader, self.shard);
         let rank = candidates.iter().position(|&candidate| candidate == self.node);

@@ -17,8 +17,8 @@ use crate::peer::stream::body_bytes;
 use crate::peer::{Error, FrameKind, Options, PeerPool, wire};
 use crate::types::{LogId, RaftTypes};
 
-/// Opens a replication stream. If the follower is down, waits up to `backoff_max` before failing, because
-/// openraft retries immediately.
+/// Opens a replication stream. If the follower is down, waits up to `Options::backoff_max` before failing,
+/// because openraft retries immediately.
 pub(super) async fn open<'s, I, E>(
     peers: &PeerPool,
     follower: Follower,
@@ -161,9 +161,9 @@ where
     ///
     /// openraft matches responses by last log id only (0.10.0-alpha.37, `InflightAppendQueue::drain_acked`),
     /// and an append without entries has the same id as its predecessor. openraft would wrongly conclude that
-    /// the follower was still reachable when the later append was sent. A partitioned leader would then keep
-    /// sending heartbeats. For a deferred append, the two send times differ negligibly; see
-    /// [`can_defer_commit`].
+    /// the follower was still reachable when the later append was sent. A leader that has lost its quorum
+    /// would then not notice, and keep sending heartbeats. `deferred_append` needs no such check, because
+    /// [`can_defer_commit`] only defers an append that follows the in-flight one very closely.
     fn would_also_ack_next(&self, response: &AppendResult) -> bool {
         let Ok(Ok(matching)) = response else { return false };
         let next = self.in_flight.front().map(|next| next.append.last_log_id);
@@ -212,8 +212,8 @@ where
     }
 }
 
-/// Waits for the response to the oldest append. Its timeout starts when it was sent or when the previous
-/// response arrived, whichever is later.
+/// Waits for the response to the oldest append. The timeout starts when that append was sent or when the
+/// previous response arrived, whichever is later.
 async fn wait_for_oldest_response(
     in_flight: &mut VecDeque<InFlightAppend>,
     progress_deadline: Instant,

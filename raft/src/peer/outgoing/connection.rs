@@ -250,14 +250,14 @@ impl SentRequest {
 
 impl Drop for SentRequest {
     fn drop(&mut self) {
-        // A completed request has already been removed from the table.
+        // A completed request has already been removed from `pending`.
         if !self.response.is_terminated() {
             self.connection.pending.cancel(self.request_id);
         }
     }
 }
 
-/// Prefixes the body of an application-level RPC (a call) with its kind, without allocating.
+/// Prefixes the body of a call (an application-level RPC) with one byte for `kind`, without allocating.
 pub(super) fn encode_call_body(kind: CallKind, body: Bytes) -> FrameBody {
     static KIND_BYTES: LazyLock<Vec<u8>> = LazyLock::new(|| (0..=u8::MAX).collect());
     smallvec![Bytes::from_static(slice::from_ref(&KIND_BYTES[usize::from(kind.0)])), body]

@@ -1,4 +1,5 @@
-//! Opens a peer connection: connect, TLS handshake, then the hello exchange, which identifies both nodes.
+//! Opens a connection to another node: connects, runs the TLS handshake if TLS is configured, and exchanges
+//! the hello messages in which both nodes identify themselves.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Tracks each follower's match index to detect the loss of acknowledged entries.
 //!
-//! openraft 0.10.0-alpha.37 assumes that a follower's log is intact. It keeps counting lost entries towards
-//! the quorum and never resends them.
+//! openraft 0.10.0-alpha.37 assumes that a follower never loses entries. It would keep counting lost entries
+//! towards the quorum and never resend them, so this module reports such a loss as an error.
 
 use std::sync::Mutex;
 
@@ -42,8 +42,9 @@ impl MatchIndex {
         }
     }
 
-    /// Checks a follower's report that it lacks the entry `missing`. Fails, and logs once per term, if that
-    /// entry is at or below `acked_before`, the follower's match index when the request was sent.
+    /// Checks a follower's report that it lacks the entry `missing`. `acked_before` is the follower's match
+    /// index at the time the append request was sent. If `missing` is at or below that index, the follower
+    /// has lost data: this method then returns an error, and logs the loss once per term.
     pub(super) fn check_conflict(
         &self,
         (node, shard): (NodeId, u16),

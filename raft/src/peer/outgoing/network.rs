@@ -212,7 +212,8 @@ impl<S: SnapshotSource> RaftNetworkV2<RaftTypes> for RaftClient<S> {
         Ok(response.into())
     }
 
-    /// Caps the backoff at `backoff_max`, the longest interval between dials.
+    /// Returns an exponential backoff that is capped at `backoff_max`, the longest wait between connection
+    /// attempts.
     fn backoff(&self) -> Option<Backoff> {
         let delay_max = self.peers.options().backoff_max;
         let delay_min = Duration::from_millis(10).min(delay_max);

@@ -11,7 +11,7 @@ use crate::types::NodeId;
 /// log.
 const REASON_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The last logged reachability of a peer.
+/// Logs changes in whether one peer is reachable.
 #[derive(Debug)]
 pub(super) struct OutageLog {
     node: NodeId,

@@ -16,9 +16,9 @@ use crate::peer::counters::increment;
 use crate::peer::{Counters, Error, Options};
 use crate::types::NodeId;
 
-/// Initial backoff, which doubles up to `Options::backoff_max`. It counts from the start of the previous
-/// dial, so a connection that outlasted the backoff is redialled immediately. That quickly reveals whether
-/// the peer's process is gone.
+/// The initial delay between dials, which doubles up to `Options::backoff_max`. The delay counts from the
+/// start of the previous dial, so a connection that lasted longer is redialled as soon as it closes. The
+/// immediate redial reveals whether the peer's process is gone.
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
 /// Time after which a connection counts as stable. A connection that closes sooner does not reset the
 /// backoff.
@@ -28,7 +28,6 @@ const STABLE_AFTER: Duration = Duration::from_secs(1);
 /// running, as opposed to partitioned or paused. The node may have restarted since.
 pub type RefusedDialTimes = BTreeMap<NodeId, Instant>;
 
-/// Connection state.
 #[derive(Debug, Clone)]
 enum ConnectionStatus {
     /// Before or during the first dial, or redialling after a stable connection closed. Requests wait.
@@ -119,8 +118,8 @@ impl Peer {
         Err(Error::Unreachable { node: self.node, reason })
     }
 
-    /// Like [`Peer::link`], but waits until `deadline` for a peer that is down. Use it where the caller would
-    /// otherwise retry immediately.
+    /// Like [`Peer::connection`], but waits until `deadline` for a peer that is down. Use it where the caller
+    /// would otherwise retry immediately.
     pub(super) async fn wait_until_connected(&self, deadline: Instant) -> Result<Arc<PeerConnection>, Error> {
         let mut status = self.status.subscribe();
         let up = status.wait_for(|status| matches!(status, ConnectionStatus::Up(link) if link.is_open()));

@@ -72,7 +72,8 @@ impl PeerPool {
         Arc::clone(lock(&self.inner.match_indexes).entry((node, shard)).or_default())
     }
 
-    /// Forgets what `node` has acknowledged for `shard`. Late responses update only the previous tracker.
+    /// Forgets which entries of `shard` were acknowledged by `node`. A late response updates only the
+    /// discarded [`MatchIndex`], not its replacement.
     pub(super) fn reset_match_index(&self, node: NodeId, shard: u16) {
         lock(&self.inner.match_indexes).remove(&(node, shard));
     }
@@ -109,8 +110,11 @@ impl PeerPool {
     }
 
     /// Sends one call (application-level RPC) to the node at `address`, over a temporary connection. Neither
-    /// node records the other in its peer registry. The remote node may belong to another cluster that has
-    /// used the local node's id. Its rejection then does not evict the local node.
+    /// node records the other as a peer.
+    ///
+    /// This makes it safe to call a node of another cluster, which may reject the local node's id as already
+    /// used. On a normal connection, that rejection would mark the local node as evicted from its own
+    /// cluster.
     ///
     /// # Errors
     /// Fails if the address is unreachable, the handshake fails, or the node refuses the call.
@@ -126,7 +130,8 @@ impl PeerPool {
         let peers = PeerPool::new(options, [(node, address.to_owned())]);
         let _disconnect = peers.inner.stop.clone().drop_guard();
         let response = peers.call(node, 0, kind, body, deadline).await;
-        // Replace the peer's rejection message, which would wrongly blame this node's data directory.
+        // The remote node's rejection message would wrongly blame the local data directory, so return
+        // `OtherCluster` instead.
         if peers.options().registry.is_evicted() { Err(Error::OtherCluster { node }) } else { response }
     }
 
@@ -135,7 +140,7 @@ impl PeerPool {
         lock(&self.inner.peers).iter().filter(|(_, peer)| peer.is_up()).map(|(&node, _)| node).collect()
     }
 
-    /// Subscribes to refused connections, which indicate that a peer's process is gone.
+    /// Subscribes to refused connection attempts. A refusal indicates that the peer's process is gone.
     pub fn watch_refused_dials(&self) -> watch::Receiver<RefusedDialTimes> {
         self.inner.refused_dials.subscribe()
     }

@@ -1,4 +1,4 @@
-//! Table of requests awaiting a response.
+//! Tracks the requests that were sent to another node and await a response.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -21,8 +21,8 @@ pub(super) struct PendingRequests {
 
 #[derive(Debug)]
 enum State {
-    /// `waiters` has a fixed hash seed: closing wakes them in iteration order, which must be reproducible in
-    /// simulations.
+    /// `waiters` has a fixed hash seed. Closing the connection wakes the waiters in iteration order, and
+    /// simulation tests need that order to be reproducible.
     Open {
         next_id: u64,
         waiters: HashMap<u64, ResponseWaiter, FixedState>,
@@ -33,7 +33,8 @@ enum State {
 #[derive(Debug)]
 struct ResponseWaiter {
     response: oneshot::Sender<ResponseResult>,
-    /// Released when the response arrives or the request is cancelled, not when the caller reads it.
+    /// The request's share of the limit on in-flight requests. It is released as soon as the response arrives
+    /// or the request is cancelled, even if the caller has not read the response yet.
     _permit: BudgetPermit,
 }
 

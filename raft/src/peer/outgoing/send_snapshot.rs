@@ -16,7 +16,7 @@ use crate::types::{NodeId, RaftTypes, Vote};
 
 pub(super) type Snapshot<S> = openraft::alias::SnapshotOf<RaftTypes, S>;
 
-/// Sends a snapshot and waits until the node installs it or responds with a higher vote.
+/// Sends a snapshot to `node` and waits until that node installs it or responds with a higher Raft vote.
 pub(super) async fn send_snapshot<S: SnapshotSource>(
     peers: &PeerPool,
     node: NodeId,

@@ -1,12 +1,12 @@
-//! In-flight limits of a connection.
+//! Limits the requests and bytes in flight on one connection between nodes.
 
 use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
-/// Limit on in-flight requests and bytes. The sender waits for budget; the receiver refuses requests that
-/// exceed it.
+/// A budget of in-flight requests and bytes. When it is used up, the sending side of a connection waits, and
+/// the receiving side refuses further requests.
 #[derive(Debug, Clone)]
 pub(crate) struct InflightBudget {
     requests: Arc<Semaphore>,
@@ -33,7 +33,7 @@ impl InflightBudget {
 
     /// Waits in FIFO order for budget for a request of `bytes`. Returns `None` at `deadline`.
     pub(crate) async fn acquire(&self, bytes: usize, deadline: Instant) -> Option<BudgetPermit> {
-        // The fast path is fair: released permits go to waiters before they become available.
+        // Trying first cannot overtake a waiter, because tokio gives released permits to waiters first.
         if let Some(permit) = self.try_acquire(bytes) {
             return Some(permit);
         }
@@ -53,7 +53,8 @@ impl InflightBudget {
         Some(BudgetPermit { _request: request, _bytes: bytes })
     }
 
-    /// Caps the cost at the whole budget, so that an oversized request does not wait forever.
+    /// Returns the number of byte permits that a request needs. The result is capped at the whole budget, so
+    /// that an oversized request does not wait forever.
     fn cost(&self, bytes: usize) -> u32 {
         u32::try_from(bytes).unwrap_or(u32::MAX).min(self.bytes_max)
     }

@@ -1,4 +1,4 @@
-//! Frame format.
+//! The format of the frames that nodes send to each other.
 //!
 //! ```text
 //! u32  length of the rest of the frame
@@ -34,7 +34,7 @@ pub enum FrameKind {
     Ping = 4,
     /// Keepalive response.
     Pong = 5,
-    /// Appends entries, in order with other appends of the same shard.
+    /// Appends Raft log entries. The appends of one shard stay in order.
     Append = 16,
     /// An append without entries. Overtakes queued appends.
     Heartbeat = 17,

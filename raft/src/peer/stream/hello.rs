@@ -1,10 +1,11 @@
 //! The hello exchange: the handshake that verifies that a peer connection links the intended nodes.
 //!
-//! The dialler sends its own node id and the id that it expects. The acceptor either welcomes it, or sends a
-//! rejection and closes the connection. Both nodes also send their instance id, the random id of their data
-//! directory. The dialler records the acceptor's instance id in its peer registry immediately. The acceptor
-//! only verifies the dialler's instance id, and records it later, while serving the connection; see
-//! [`UnregisteredPeer`].
+//! The dialler sends its own node id and the id of the node that it wants to reach. The acceptor either
+//! replies with a welcome, or sends a rejection and closes the connection.
+//!
+//! Both nodes also send their instance id, the random id of their data directory. Each node keeps a registry
+//! of its peers' instance ids. The dialler registers the acceptor immediately. The acceptor only checks the
+//! dialler against its registry, and registers the dialler later; see [`UnregisteredPeer`].
 
 use std::time::Duration;
 
@@ -76,9 +77,9 @@ pub(crate) enum HelloError {
     Registry(#[from] RegisterError),
 }
 
-/// A dialler that this node may not have registered yet. It must be registered before its first Raft message.
-/// Registration permanently ties a node id to one data directory, so it would be wrong for a node that is
-/// still waiting to join, or that belongs to another cluster.
+/// A dialler that this node may not have registered yet. Registration permanently ties a node id to one data
+/// directory, which would be wrong for a node that is still waiting to join or belongs to another cluster. It
+/// is therefore postponed, but must happen before the dialler's first Raft message is handled.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct UnregisteredPeer {
     pub(crate) instance_id: u128,
@@ -167,8 +168,8 @@ where
         )
         .await?;
         writer.shutdown().await?;
-        // A probe that the registry rejects permanently is treated as coming from another cluster. The
-        // original error would wrongly blame the node of this cluster that has the same id.
+        // If the registry rejects a probe permanently, report that the probe came from another cluster. The
+        // registry's own error would wrongly blame the node of this cluster that has the same id.
         return Err(if is_probe && is_permanent {
             HelloError::ForeignProbe { from: hello.from }
         } else {

@@ -1,4 +1,5 @@
-//! Framing on a byte stream: format, reading, writing, the hello exchange and in-flight limits.
+//! Sends and receives frames on a byte stream between two nodes. Covers the frame format, the opening
+//! handshake (`hello`) and the limits on in-flight requests.
 
 mod budget;
 mod frame;

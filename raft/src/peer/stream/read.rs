@@ -1,4 +1,4 @@
-//! Reads frames from a byte stream.
+//! Reads length-prefixed frames from a peer's byte stream.
 
 use std::io;
 use std::sync::Arc;
@@ -35,7 +35,8 @@ impl ReadError {
     }
 }
 
-/// Frame reader. Its buffer grows with the bytes received, never with the declared frame length.
+/// A frame reader. Its buffer grows as bytes arrive, so a peer cannot force a large allocation by declaring a
+/// large frame length.
 #[derive(Debug)]
 pub(crate) struct FrameReader<R> {
     io: R,
@@ -110,8 +111,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         Ok(Frame { header, body: body.freeze() })
     }
 
-    /// Grows the buffer if it is nearly full. Beyond the minimum growth it at most doubles, so a false frame
-    /// length cannot force a large allocation.
+    /// Grows the buffer if it is nearly full. The added space is at most `GROWTH_BYTES_MIN` or the number of
+    /// bytes already buffered, whichever is larger.
     fn reserve(&mut self, missing: usize) {
         let spare = self.buffer.capacity() - self.buffer.len();
         if spare < missing.min(GROWTH_BYTES_MIN / 16) || spare == 0 {

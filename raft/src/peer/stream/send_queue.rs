@@ -10,7 +10,7 @@ use super::OutgoingFrame;
 pub(crate) enum Priority {
     /// Small, latency-critical frames, such as votes, heartbeats, pings and all responses to Raft requests.
     Urgent,
-    /// All other frames, in order.
+    /// All other frames. They are written in the order in which they were queued.
     Bulk,
 }
 
@@ -32,7 +32,8 @@ pub(crate) struct SendQueueReceiver {
     bulk: mpsc::Receiver<OutgoingFrame>,
 }
 
-/// Creates a queue with the given capacities in frames. Its size in bytes is bounded by the in-flight limits.
+/// Creates a queue with the given capacities in frames. The queue needs no limit in bytes, because the
+/// connection already limits its in-flight requests.
 pub(crate) fn send_queue(urgent_max: usize, bulk_max: usize) -> (SendQueue, SendQueueReceiver) {
     let (urgent, urgent_rx) = mpsc::channel(urgent_max);
     let (bulk, bulk_rx) = mpsc::channel(bulk_max);

@@ -1,4 +1,4 @@
-//! Framing tests over in-memory streams.
+//! Tests of the framing and handshake of connections between nodes, over in-memory streams.
 
 use std::io;
 use std::pin::Pin;

@@ -13,9 +13,10 @@ use super::OutgoingFrame;
 use super::send_queue::SendQueueReceiver;
 use crate::peer::counters::{Counters, Direction};
 
-/// Size at which a batch stops growing. An urgent frame waits for at most one batch.
+/// Size at which a batch stops growing. This bounds the delay of an urgent frame, such as a heartbeat, which
+/// waits for at most one batch.
 const BATCH_BYTES: usize = 256 << 10;
-/// Parts of a frame that are smaller than this are copied into one buffer. Larger ones are written in place.
+/// Parts of a frame that are smaller than this are copied into one buffer. Larger parts are not copied.
 const COPY_BELOW_BYTES: usize = 4 << 10;
 
 /// Writes frames until the send queue is closed and empty.

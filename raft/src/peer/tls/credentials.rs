@@ -17,7 +17,8 @@ use crate::types::NodeId;
 pub struct Credentials {
     pub(super) certified_key: Arc<CertifiedKey>,
     pub(super) authorities: Arc<RootCertStore>,
-    /// Verifier for client certificates. Built once, because unauthenticated hosts can trigger handshakes.
+    /// Verifier for client certificates. It is built once and reused, so that an unauthenticated host cannot
+    /// make this node rebuild it with every handshake.
     pub(super) client_verifier: Arc<dyn ClientCertVerifier>,
 }
 

@@ -4,8 +4,8 @@ use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
-/// Error in a TLS handshake. The same cause always gives the same message, so that an outage is logged only
-/// once.
+/// Error in a TLS handshake with another node. The same cause always gives the same message, so that the
+/// caller can recognize repeats and log an outage only once.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HandshakeError {
     #[error("the peer presented no certificate")]
@@ -61,8 +61,8 @@ impl From<io::Error> for HandshakeError {
 }
 
 impl HandshakeError {
-    /// Returns the peer's rejection of this node's certificate if `error` is a TLS alert. In TLS 1.3, the
-    /// client learns of it only on its first read.
+    /// Returns [`HandshakeError::Rejected`] if `error` is a TLS alert. In TLS 1.3, a client learns that its
+    /// certificate was rejected only on its first read after the handshake.
     pub(crate) fn from_alert(error: &io::Error) -> Option<HandshakeError> {
         match error.get_ref()?.downcast_ref::<Error>()? {
             Error::AlertReceived(alert) => Some(HandshakeError::Rejected(*alert)),

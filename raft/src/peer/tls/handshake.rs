@@ -21,8 +21,8 @@ use super::{Credentials, HandshakeError};
 use crate::peer::SplitStream;
 use crate::types::NodeId;
 
-/// ALPN protocol id. A node's HTTP listener may use the same certificate, so this prevents an attacker from
-/// redirecting a connection from one listener to the other.
+/// ALPN protocol id. A node's HTTP listener may use the same certificate as its peer listener. This id keeps
+/// an attacker from redirecting a connection from one listener to the other.
 const ALPN_PROTOCOL: &[u8] = b"flashsale-peer";
 /// Time and byte limits for draining a connection after a failed handshake.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(100);
@@ -30,9 +30,9 @@ const DRAIN_BYTES_MAX: u64 = 4_096;
 
 /// Mutual TLS for peer connections.
 ///
-/// Credentials are read for each new connection, so a rotation does not affect existing ones. Session
-/// resumption is disabled: nodes reconnect rarely, and a ticket could admit a peer whose credentials are no
-/// longer trusted.
+/// Credentials are read for each new connection, so a rotation does not affect existing connections. Session
+/// resumption is disabled: nodes reconnect rarely, and a session ticket could admit a peer whose credentials
+/// are no longer trusted.
 #[derive(Clone, Debug)]
 pub struct Tls {
     credentials: watch::Receiver<Arc<Credentials>>,

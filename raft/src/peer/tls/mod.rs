@@ -1,4 +1,4 @@
-//! Mutual TLS between nodes. Both ends are authenticated before any protocol data is exchanged (ADR 16).
+//! Mutual TLS between nodes. Both ends are authenticated before any protocol data is exchanged.
 //!
 //! - [`Credentials`]: a node's certificate, key and trusted CAs.
 //! - [`Tls`]: the client and server handshakes, over any transport.

@@ -1,4 +1,5 @@
-//! The node identity in a certificate, and verification of a dialled node's certificate.
+//! Defines how a TLS certificate identifies a node, and verifies the peer's certificate on outgoing
+//! connections.
 
 use std::sync::Arc;
 
@@ -29,8 +30,8 @@ pub(crate) fn certificate_identifies_node(
         .is_ok_and(|certificate| certificate.valid_uri_names().any(|name| name == expected))
 }
 
-/// Requires a trusted certificate that identifies `node` of `cluster`. Ignores host names, because a node may
-/// move.
+/// Requires a trusted certificate that identifies `node` of `cluster`. Ignores host names, because a node's
+/// address may change.
 #[derive(Debug)]
 pub(super) struct NodeCertVerifier {
     pub(super) cluster: String,

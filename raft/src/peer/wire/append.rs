@@ -28,8 +28,8 @@ const COPY_BELOW_BYTES: usize = 1 << 10;
 /// All fields of an append except the payloads.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct AppendHeader {
-    /// Id of the leader's sequence of pipelined appends. After an append fails, the follower refuses the
-    /// later appends with this id.
+    /// Identifies the leader's stream of pipelined appends. After one append fails, the follower refuses the
+    /// later appends of the same stream.
     pub(crate) stream_id: u64,
     pub(crate) vote: Vote,
     pub(crate) prev: Option<LogId>,

@@ -1,9 +1,11 @@
 //! Wire encoding of openraft's messages.
 //!
-//! Messages use stable copies of openraft's types ([`crate::wire_types`]), so that the wire format does not
-//! change with openraft. Bodies are encoded by [`primitives::codec`], including its format byte. Decoding
-//! checks the invariants that openraft assumes and would otherwise panic on: entries are contiguous, and no
-//! entry is newer than the accompanying vote.
+//! Messages use this crate's own copies of openraft's types ([`crate::wire_types`]), so that an openraft
+//! upgrade cannot change the wire format. [`primitives::codec`] encodes each body, starting with a format
+//! byte.
+//!
+//! Decoding rejects messages that would make openraft panic. A message's log entries must be contiguous, and
+//! none may be newer than the message's vote.
 
 mod append;
 mod election;

@@ -9,7 +9,7 @@ use crate::peer::stream::FrameBody;
 use crate::types::{NodeId, SnapshotMeta};
 use crate::wire_types::{self, Vote};
 
-/// First message of a snapshot transfer. Its request id identifies the transfer.
+/// First message of a snapshot transfer. Its frame's request id becomes the transfer id.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct SnapshotBegin {
     pub(crate) vote: Vote,

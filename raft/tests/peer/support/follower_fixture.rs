@@ -1,4 +1,4 @@
-//! One real follower with the test acting as its leader, and builders for the leader's requests.
+//! A real Raft follower for tests that act as its leader, and builders for the leader's requests.
 
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
@@ -19,7 +19,8 @@ pub(crate) const LEADER: NodeId = 1;
 pub(crate) const FOLLOWER: NodeId = 2;
 pub(crate) const TERM: u64 = 5;
 
-/// Input of an append stream. Boxed, because the whole replication path is compiled once per input type.
+/// Input of an append stream. It is boxed so that the generic replication code is compiled for only one input
+/// type.
 pub(crate) type AppendInputStream = BoxStream<'static, AppendEntriesRequest<RaftTypes>>;
 
 /// A follower, and the client through which the test acts as the leader.
@@ -35,8 +36,8 @@ impl FollowerFixture {
         Self { node, peers }
     }
 
-    /// Returns the leader's openraft client for `shard`. Connects first, because an append stream waits only
-    /// `backoff_max` for a connection.
+    /// Returns the leader's openraft client for `shard`. Connects first, because an append stream fails if it
+    /// has no connection within a short time (the `backoff_max` peer option).
     pub(crate) async fn raft_client_for_shard<S: SnapshotSource>(&self, shard: u16) -> RaftClient<S> {
         self.peers.connect_all().unwrap();
         wait_until("the follower is connected", async || self.peers.connected_nodes() == [FOLLOWER]).await;

@@ -1,4 +1,4 @@
-//! Request handler of the test nodes.
+//! The handler with which the nodes in these tests answer requests from their peers.
 
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -21,8 +21,8 @@ pub(crate) const NEVER_ANSWERED_CALL: CallKind = CallKind(2);
 pub(crate) const PANICKING_CALL: CallKind = CallKind(3);
 /// Responds with more bytes than fit in a frame.
 pub(crate) const OVERSIZED_RESPONSE_CALL: CallKind = CallKind(4);
-/// Handled inline, without a task. Responds with the number of bytes given in the body, or drops the
-/// responder if the body is not a number.
+/// Is handled without spawning a task. The request body is a number, and the response has that many bytes. If
+/// the body is not a number, the handler drops the responder.
 pub(crate) const INLINE_CALL: CallKind = CallKind(5);
 
 /// The only shard that test nodes host.

@@ -1,4 +1,4 @@
-//! In-memory log. Like a disk, its contents outlive the node that uses it.
+//! An in-memory Raft log for tests. Its contents survive a restart of the node, as they would on a disk.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;

@@ -1,4 +1,5 @@
-//! A minimal in-memory node around the transport, with just enough log and state machine to run openraft.
+//! Support for the peer transport tests, including a minimal in-memory node with just enough log and state
+//! machine to run openraft.
 
 pub(crate) mod authority;
 pub(crate) mod follower_fixture;

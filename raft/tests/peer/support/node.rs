@@ -1,4 +1,4 @@
-//! Test nodes: a server, peer connections and a Raft group that can restart on the same log.
+//! Nodes for tests. Each has a server, peer connections and a Raft instance, and can restart on the same log.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -87,7 +87,7 @@ impl TestNode {
         Self { id, raft, peers, server, handler, storage }
     }
 
-    /// Stops the node, frees its address and returns its disk.
+    /// Stops the node and frees its address. Returns the state from which the node can be restarted.
     pub(crate) async fn stop(self) -> PersistentState {
         self.server.shutdown().await;
         self.raft.shutdown().await.unwrap();

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 
 use super::{TEST_TIMEOUT, peer_options};
 
-/// Captures the hello that node `from` sends to node `to`, using a plain TCP listener.
+/// Captures the handshake frame (`Hello`) that node `from` sends to node `to`, using a plain TCP listener.
 pub(crate) async fn capture_hello_bytes(from: NodeId, to: NodeId) -> Vec<u8> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -30,7 +30,7 @@ pub(crate) async fn capture_hello_bytes(from: NodeId, to: NodeId) -> Vec<u8> {
     hello
 }
 
-/// Encodes a frame in the format described in `stream/frame.rs`.
+/// Encodes a frame in the format described in `raft/src/peer/stream/frame.rs`.
 pub(crate) fn encode_frame(kind: u8, shard: u16, request_id: u64, time_left_ms: u32, body: &[u8]) -> Vec<u8> {
     let mut bytes = (15 + u32::try_from(body.len()).unwrap()).to_le_bytes().to_vec();
     bytes.push(kind);

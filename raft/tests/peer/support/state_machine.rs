@@ -135,7 +135,8 @@ impl SnapshotSource for MemorySnapshot {
     }
 }
 
-/// A snapshot being received. Holds a reference count that lets tests detect when it is dropped.
+/// A snapshot that is being received. Tests watch the reference count of `_alive` to detect when it is
+/// dropped.
 #[derive(Debug)]
 pub(crate) struct MemorySink {
     bytes: BytesMut,

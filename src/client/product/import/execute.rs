@@ -1,5 +1,5 @@
-//! Sends the requests of an import plan. Each request is conditional or has an idempotency key, so a retry
-//! cannot apply twice.
+//! Sends the API requests that import products from a file. Each request is conditional or has an idempotency
+//! key, so a retry cannot apply twice.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -13,8 +13,8 @@ use serde_json::Value;
 use crate::client::{ApiClient, ApiRequest, Error, product_path};
 use crate::output;
 
-/// Maximum requests in flight: enough for writes to share disk syncs, and well below the server's default
-/// limit on connections per address.
+/// Maximum requests in flight. It is high enough for writes to share the server's disk syncs, and well below
+/// the server's default limit on connections per address.
 const CONCURRENT_REQUESTS_MAX: usize = 32;
 
 /// What an import did.
@@ -100,8 +100,8 @@ async fn apply_step(api: &ApiClient, step: &PlannedProduct) -> Result<(), Error>
     Ok(())
 }
 
-/// Sends a conditional write. A 412 counts as success if the product already matches `expected_fields`, because the
-/// retry of a successful write whose response was lost also gets 412.
+/// Sends a conditional write. If a write succeeds but its response is lost, the retry gets a 412. A 412
+/// therefore counts as success if the product already matches `expected_fields`.
 async fn write_conditionally(
     api: &ApiClient,
     call: ApiRequest,
@@ -117,7 +117,7 @@ async fn write_conditionally(
     }
 }
 
-/// Progress on stderr: a bar on a terminal, otherwise a line every two seconds.
+/// Shows progress on stderr: as a bar on a terminal, and otherwise as a line every two seconds.
 pub(super) struct ImportProgress {
     bar: ProgressBar,
     label: &'static str,

@@ -23,7 +23,8 @@ pub(crate) struct Args {
     /// The currency of prices, if the file has none.
     #[arg(long, value_name = "CODE")]
     currency: Option<String>,
-    /// The payment mode of new products, if the file has none: `provider` (the default), `external` or `none`.
+    /// The payment mode of new products, if the file has none: `provider` (the default), `external` or
+    /// `none`.
     #[arg(long, value_name = "MODE")]
     payment: Option<String>,
     /// The stock of new products, if the file has none.
@@ -35,8 +36,8 @@ pub(crate) struct Args {
     /// The time zone of times without a UTC offset, such as Europe/Berlin.
     #[arg(long, value_name = "ZONE", value_parser = catalog::time::parse_zone)]
     timezone: Option<TimeZone>,
-    /// Also set the stock of existing products: the file's quantity is `total` (available + held + sold) or `on-hand`
-    /// (available + held).
+    /// Also set the stock of existing products. The value says what the file's quantity means: `total`
+    /// (available + held + sold) or `on-hand` (available + held).
     #[arg(long, value_name = "MEANING", value_parser = parse_stock_meaning)]
     stock_is: Option<StockMeaning>,
     /// Import the valid rows even if others are invalid.

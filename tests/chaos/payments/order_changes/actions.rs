@@ -1,4 +1,5 @@
-//! What buyers, the shop, its staff and banks do to one hold and its order.
+//! The actions of the order changes test. Each checkout edits and pays a reservation. The resulting order is
+//! then refunded, disputed or returned at random.
 
 use std::time::Duration;
 
@@ -13,7 +14,8 @@ use super::verification::ActionCoverage;
 
 pub(super) const QUANTITY_MAX: u64 = 4;
 const CAPTURE_TIMEOUT: Duration = Duration::from_secs(90);
-/// Upper bound of the random pause before a change, which spreads the changes around a round's kill.
+/// Upper bound of the random pause before an action. The test kills a shard's leader in each round, and the
+/// pauses spread the actions before and after that kill.
 const PAUSE_MS_MAX: u64 = 700;
 const PARTIAL_REFUND_AMOUNT: u64 = 300;
 
@@ -28,6 +30,7 @@ const CARD_SEQUENCES: [&[TestCard]; 5] = [
 
 #[derive(Clone, Copy, Debug)]
 enum OrderChange {
+    /// A refund in the payment provider's dashboard, of the given amount or else of all that remains.
     DashboardRefund(Option<u64>),
     PartialRefund,
     /// A refund of the remaining amount through the API, with restocking.
@@ -137,8 +140,8 @@ impl OrderWorkload<'_> {
         (quantity, quantity * PRICE + charges_total)
     }
 
-    /// Makes one to three changes to the order. The first change cycles through [`ORDER_CHANGES`] from sale to
-    /// sale, so that even a short run covers every kind.
+    /// Makes one to three changes to the order. The first change cycles through [`ORDER_CHANGES`] from order
+    /// to order, so that even a short run covers every kind.
     pub(super) async fn change_order(&self, mut paid_order: PaidOrder, intent: &LedgerIntent) -> PaidOrder {
         let mut rng = TestRng::new(self.seed, (2 << 32) + paid_order.number as u64);
         for step in 0..=rng.below(3) {
@@ -211,7 +214,7 @@ impl OrderWorkload<'_> {
         ) {
             (false, _) => &[400],
             (true, []) => &[201],
-            // The refund may have restocked the units already.
+            // An earlier refund with `restock` may have put the units back on sale already.
             (true, _) => &[201, 400],
         };
         if self

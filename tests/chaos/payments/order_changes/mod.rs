@@ -1,5 +1,6 @@
-//! Holds are edited and paid, and their orders are refunded, disputed and returned, while webhooks are lost and
-//! leaders are killed. Every order must end equal to the provider's ledger, and the stock must add up.
+//! Tests changes to orders while webhooks are lost and leaders are killed. Buyers edit and pay for their
+//! holds. The orders are then refunded, disputed and returned. In the end, every order must match the payment
+//! provider's ledger, and the stock must add up.
 //!
 //! Each round runs new checkouts, changes the orders of the previous round, and kills one shard's leader.
 //! `FLASHSALE_PAYMENTS` sets the number of checkouts.
@@ -22,15 +23,15 @@ use self::verification::ActionCoverage;
 use super::combined_faults::DEFAULT_PAYMENT_COUNT;
 use super::coverage::PAYMENTS_PER_KILL_CYCLE;
 
-/// Time allowed for orders to converge after the last change. A new leader handles the last ten minutes of
-/// provider events again, within the provider's rate limits.
+/// Time allowed for orders to match the ledger after the last change. It is long because a new leader
+/// reprocesses the last ten minutes of provider events, and the provider's rate limits slow that down.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(180);
 /// For one in this many payment intents, all webhooks are lost, so only polling can find the intent's
 /// changes.
 const DROP_WEBHOOKS_EVERY_NTH_INTENT: u64 = 3;
 
-/// Faults as (kind, options, probability). The test's dashboard client does not retry, so the calls that it
-/// makes are delayed but never broken.
+/// Faults as (kind, options, probability). The test also calls the provider directly, as if from its
+/// dashboard, and does not retry. The endpoints that it calls are therefore delayed but never made to fail.
 const PROVIDER_FAULTS: [(&str, &str, f64); 15] = [
     ("webhook_drop", "", 0.3),
     ("webhook_duplicate", "", 0.2),
@@ -125,11 +126,11 @@ async fn run_rounds(cluster: &mut Cluster, workload: &OrderWorkload<'_>, payment
     let (mut finished, mut paid) = (Vec::new(), Vec::new());
     for round in 0..=payments.div_ceil(PAYMENTS_PER_KILL_CYCLE) {
         let numbers = (round * PAYMENTS_PER_KILL_CYCLE..payments).take(PAYMENTS_PER_KILL_CYCLE);
-        // The leader of shard 0 polls the provider's events. The offset puts its first kill in round 1, the
-        // first round that changes orders.
+        // The leader of shard 0 polls the provider's events. Adding 2 makes round 1 kill that leader. Round 1
+        // is the first round that changes orders.
         let shard = (round + 2) % workload.products.len();
-        // Reading the ledger is slow and would delay the availability probe, so read it once, before the
-        // kill.
+        // Read the ledger once, before the kill. Reading it is slow and would delay `probe`, which measures
+        // how soon the cluster recovers.
         let ledger = workload.provider.ledger();
         let changes = std::mem::take(&mut paid).into_iter().map(|paid_order: PaidOrder| {
             let intent = ledger.iter().find(|intent| intent.id == paid_order.payment_id);

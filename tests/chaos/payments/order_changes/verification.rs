@@ -1,5 +1,5 @@
-//! Compares the final orders with the provider's ledger and with what the cluster acknowledged, and counts what
-//! happened.
+//! Compares the final orders with the payment provider's ledger and with the responses that the cluster sent.
+//! Also counts how often each kind of test action, such as a refund or a leader kill, took effect.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Mutex;
@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::actions::{OrderWorkload, PaidOrder};
 
-/// Delay between checks for convergence, which list every order.
+/// Delay before each check of whether the orders have settled. Each check lists every order, so it is costly.
 const CHECK_INTERVAL: Duration = Duration::from_millis(300);
 
 /// The actions that must take effect at least once in every run.
@@ -69,7 +69,8 @@ async fn fetch_refunds(workload: &OrderWorkload<'_>, order: &str) -> Vec<Value> 
     workload.api.call(NODES[0], &request).await.body["data"].as_array().expect("JSON array").clone()
 }
 
-/// Lists what has not converged yet: refunds that will still change, payment tasks, and outdated orders.
+/// Lists what has not settled yet: refunds that will still change, unfinished payment tasks, and orders that
+/// differ from the provider's ledger.
 pub(super) async fn list_unsettled(workload: &OrderWorkload<'_>) -> Vec<String> {
     let_time_pass(CHECK_INTERVAL).await;
     let tasks = workload.api.payment_task_count(&NODES).await;
@@ -97,7 +98,8 @@ pub(super) async fn list_unsettled(workload: &OrderWorkload<'_>) -> Vec<String> 
     unsettled
 }
 
-/// Returns whether each refund of the intent has exactly one record, in its final status.
+/// Returns whether the cluster's `refunds` have exactly one record for each refund of `intent`, and none is
+/// pending.
 fn has_same_refunds(intent: &LedgerIntent, refunds: &[Value]) -> bool {
     let succeeded = refunds.iter().filter(|refund| refund["status"] == "succeeded");
     // A refund that the provider refused has a record in the cluster, but does not exist at the provider.
@@ -108,7 +110,8 @@ fn has_same_refunds(intent: &LedgerIntent, refunds: &[Value]) -> bool {
         && (refunds.len() - maybe_refused.count()..=refunds.len()).contains(&intent.refund_count)
 }
 
-/// Checks each order's total and units. Returns the sales' records, with the units that their buyers kept.
+/// Checks each order's total and units. Returns the record of each purchase, with `units` reduced by the
+/// units that were returned.
 pub(super) async fn check_paid_orders(
     workload: &OrderWorkload<'_>,
     paid_orders: &[PaidOrder],
@@ -136,7 +139,7 @@ pub(super) async fn check_paid_orders(
     records
 }
 
-/// Returns the acceptable values of `order.returned`, the number of the order's units that are back on sale.
+/// Returns the acceptable values of `order.returned_quantity`, the number of units that are back on sale.
 fn allowed_returned_units(paid_order: &PaidOrder, order: &Order, refunds: &[Value]) -> Vec<u64> {
     let wants_restock =
         |refund: &&Value| paid_order.restocking_refunds.iter().any(|(id, _)| refund["id"] == *id);
@@ -146,7 +149,8 @@ fn allowed_returned_units(paid_order: &PaidOrder, order: &Order, refunds: &[Valu
     } else if paid_order.restocking_refunds.is_empty() {
         vec![paid_order.returned_units]
     } else {
-        // A refund failed. The units stay on sale if the order was fully refunded before that.
+        // A refund failed. If the order was fully refunded before the failure, all its units stay on sale. So
+        // both values are acceptable.
         vec![paid_order.returned_units, paid_order.quantity]
     }
 }

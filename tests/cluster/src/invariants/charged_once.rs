@@ -1,5 +1,6 @@
-//! No buyer is charged twice. In the provider's ledger, each reservation has at most one captured charge
-//! that was not fully refunded, and every such charge has a reservation.
+//! Checks the payment provider's ledger to show that no buyer is charged twice. Each reservation may have at
+//! most one charge, and every charge must have a reservation. Only captured charges that were not fully
+//! refunded count.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! End-of-run checks that combine the invariants. All nodes must be running, and no requests may be in flight.
+//! Checks a cluster's invariants at the end of a test. All nodes must be running, with no requests in flight.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,8 +21,8 @@ use crate::wait::{wait_until, wait_until_some};
 
 /// Time allowed for an audit, a status request, or replicas to catch up.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
-/// Time allowed for a node's order list to catch up with the provider. Captures with lost responses are
-/// retried with a backoff that doubles up to one minute.
+/// Time allowed for a node's order list to reflect the captures at the payment provider. It is long, because
+/// a capture whose response was lost is retried with a backoff of up to one minute.
 const LIST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs [`check_cluster_state`] and [`check_idempotent_replays`].
@@ -31,13 +31,13 @@ pub async fn check_all_invariants(cluster: &Cluster, records: &[AttemptRecord]) 
     check_idempotent_replays(cluster, records).await;
 }
 
-/// Checks the cluster's state against the acknowledged responses.
+/// Checks the cluster's state against the responses that the test's clients received (`records`).
 pub async fn check_cluster_state(cluster: &Cluster, records: &[AttemptRecord]) {
     let (granted, ambiguous) = (count_granted(records), count_ambiguous(records));
     cluster.timeline.record(format!("{} attempts, {granted} granted, {ambiguous} ambiguous", records.len()));
     wait_until_caught_up(cluster).await;
-    // Make all requests before comparing. Comparison time grows with the number of records, and it would
-    // stall the network proxies, which run on this thread.
+    // Make all requests before comparing. Comparing many records is slow, and would stall the test's network
+    // proxies, which run on this thread.
     let lookups = durability::read_granted_reservations(&cluster.api, records).await;
     let members = cluster.api.client.members();
     let replicas = replica_count(cluster).await;
@@ -75,7 +75,7 @@ pub async fn check_idempotent_replays(cluster: &Cluster, records: &[AttemptRecor
     assert_no_violations(&idempotency::violations(&idempotency::resend(&cluster.api, records).await));
 }
 
-/// Reports the reservation requests, cancellations and payments that never got a definite response.
+/// Reports the reservation requests, cancellations and payments whose outcome the client never learned.
 pub fn unknown_outcomes(records: &[AttemptRecord]) -> Vec<String> {
     let is_unknown = |record: &&AttemptRecord| {
         record.outcome == AttemptOutcome::Unknown || record.hold_state == HoldState::Unknown
@@ -106,8 +106,8 @@ pub async fn wait_until_caught_up(cluster: &Cluster) {
     .await;
 }
 
-/// Returns the number of replicas per shard. The released binary does not report this number, and puts a
-/// replica on every node.
+/// Returns the number of replicas per shard. An older release does not report this number and puts a replica
+/// on every node, so the default is the node count.
 async fn replica_count(cluster: &Cluster) -> usize {
     let (members, request) =
         (cluster.api.client.members(), ApiRequest::get("/v1/cluster").with_admin_token());
@@ -116,7 +116,7 @@ async fn replica_count(cluster: &Cluster) -> usize {
     status["replicas"].as_u64().and_then(|count| count.try_into().ok()).unwrap_or(members.len())
 }
 
-/// Returns the counts of `product` on `node`, or on another node if `node` does not hold its shard.
+/// Returns the held and sold units of `product` on `node`, or on another node if `node` lacks its shard.
 fn audited_units(audit: &Value, node: u64, product: &str) -> Option<UnitCounts> {
     let rows = audit["products"].as_array()?.iter().filter(|row| row["product_id"] == product);
     let row = rows.max_by_key(|row| row["node"] == node)?;
@@ -157,8 +157,8 @@ pub async fn check_settled_payments(
         }
         orders_by_node.push(orders);
     }
-    // Read the ledger last: listing waits for captures, and the ledger must be at least as recent as the
-    // lists.
+    // Read the provider's payment intents last. Captures can complete while the orders are listed, and the
+    // intents must be at least as recent as the lists.
     let ledger = provider.ledger();
     violations.extend(charged_once::violations(&ledger));
     orders_by_node.iter().for_each(|orders| violations.extend(order_charges::violations(&ledger, orders)));

@@ -1,5 +1,5 @@
-//! Units are conserved according to the server's own audit, which recounts every reservation and order on
-//! every replica.
+//! Checks the server's own audit, which recounts every reservation and order on every replica. The audit must
+//! report no violations, and each product's available, held and sold units must add up to its total.
 
 use serde_json::Value;
 

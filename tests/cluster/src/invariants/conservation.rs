@@ -1,4 +1,5 @@
-//! In every observed sample, the product is not oversold and its units add up to the total.
+//! Checks the stock counts that nodes reported. A product must never be oversold, its counts must add up to
+//! the total, and all nodes must report the same counts for the same stock version.
 
 use std::collections::HashMap;
 
@@ -36,7 +37,7 @@ impl StockSample {
     }
 }
 
-/// Checks `samples` of products that have `stock` units each.
+/// Checks `samples`. Every product is expected to have `stock` units.
 pub fn violations(samples: &[StockSample], stock: u64) -> Vec<String> {
     let mut violations = Vec::new();
     let mut by_version: HashMap<(&str, u64), &StockSample> = HashMap::new();

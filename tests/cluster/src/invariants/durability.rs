@@ -1,4 +1,4 @@
-//! Every acknowledged write is visible on every node.
+//! Checks that every acknowledged write to a reservation is visible on every node.
 
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use crate::api::Api;
 use crate::attempt_record::AttemptRecord;
 use crate::wait::wait_until_some;
 
-/// Time allowed for a read, including elections.
+/// Time allowed for a read, including any leader election that delays it.
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum number of reservations for which every node is queried.
 const ALL_NODES_READ_RESERVATIONS_MAX: usize = 1_000;
@@ -26,8 +26,8 @@ pub struct ReservationLookup {
 /// Read results by reservation id and node.
 pub type ReservationLookups = HashMap<(String, u64), ReservationLookup>;
 
-/// Reads every granted reservation from every node, or from one node each if there are more than
-/// `ALL_NODES_READ_RESERVATIONS_MAX`.
+/// Reads every granted reservation from every node. If there are more than `ALL_NODES_READ_RESERVATIONS_MAX`
+/// reservations, reads each from only one node.
 pub async fn read_granted_reservations(api: &Api, records: &[AttemptRecord]) -> ReservationLookups {
     let granted: Vec<_> = records
         .iter()
@@ -57,7 +57,8 @@ async fn read_reservation(api: &Api, id: &str, buyer: &str, node: u64) -> Reserv
     .await
 }
 
-/// Reports reservations whose state differs from the acknowledged one. Assumes that holds outlast the test.
+/// Reports reservations whose state differs from the state that the cluster acknowledged. Assumes that no
+/// reservation expires during the test.
 pub fn violations(records: &[AttemptRecord], lookups: &ReservationLookups) -> Vec<String> {
     let nodes: BTreeSet<u64> = lookups.keys().map(|(_, node)| *node).collect();
     let mut violations = Vec::new();

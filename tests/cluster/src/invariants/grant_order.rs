@@ -1,12 +1,13 @@
-//! If units are never released, no reservation request that starts after a `sold_out` response is granted.
-//! This is the part of linearizability and fair ordering that clients can observe.
+//! Checks that a reservation request is never granted if it starts after a `sold_out` response. This is the
+//! part of linearizability and fair ordering that clients can observe.
 
 use std::collections::HashMap;
 use std::time::Instant;
 
 use crate::attempt_record::{AttemptOutcome, AttemptRecord};
 
-/// Reports grants that follow a `sold_out` response. Assumes one unit per request and no released units.
+/// Reports grants that follow a `sold_out` response. Assumes that each request is for one unit, and that no
+/// units go back on sale.
 pub fn violations(records: &[AttemptRecord]) -> Vec<String> {
     let mut first_sold_out_at: HashMap<&str, Instant> = HashMap::new();
     for record in

@@ -1,13 +1,12 @@
-//! Measured in real time, a hold expires at most 0.1% of its duration early, and at most one second late
-//! while its shard is available.
+//! Checks that a hold (an unpaid reservation) expires on time by the real clock. It may expire at most 0.1%
+//! of its duration early. While its shard is available, it may expire at most one second late.
 
 use std::time::{Duration, Instant};
 
-/// Maximum expiry delay.
 const LATENESS_MAX: Duration = Duration::from_secs(1);
 
-/// Observations of one hold's expiry. Each timestamp is the start or the finish of a request, whichever gives
-/// the cluster the benefit of the doubt.
+/// Observations of one hold's expiry. A client cannot see exactly when the server acted, so each timestamp is
+/// the start or the finish of a request, whichever avoids reporting a false violation.
 #[derive(Clone, Copy, Debug)]
 pub struct ExpiryObservation {
     pub duration: Duration,

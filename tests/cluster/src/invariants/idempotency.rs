@@ -1,5 +1,5 @@
-//! An idempotency key has one result. A grant is always replayed, and a delayed duplicate is never
-//! granted after a refusal.
+//! Checks that each idempotency key has one result. Resending a granted reservation request must return the
+//! original reservation. Once a client has been refused, a delayed copy of its request must never be granted.
 
 use std::collections::HashMap;
 
@@ -10,10 +10,10 @@ use crate::attempt_record::{AttemptOutcome, AttemptRecord};
 use crate::client::ApiResponse;
 
 const CONCURRENCY: usize = 8;
-/// Maximum number of grants to resend. Resending all would double the duration of a long test.
+/// Maximum number of granted requests to resend. Resending all would double the duration of a long test.
 const RESENT_GRANTS_MAX: usize = 200;
 
-/// A reservation request that was resent after the run, and its response.
+/// A reservation request that was resent after the test's workload ended, and its response.
 #[derive(Clone, Debug)]
 pub struct ResentAttempt {
     pub record: AttemptRecord,
@@ -42,8 +42,8 @@ pub async fn resend(api: &Api, records: &[AttemptRecord]) -> Vec<ResentAttempt> 
 
 /// Checks the responses to resent requests.
 ///
-/// A refused request is evaluated again when resent, and may be granted. The `Idempotent-Replayed` header
-/// distinguishes that from an earlier grant.
+/// A refused request is evaluated again when resent, and may then be granted. That is valid. But if the
+/// response has the `Idempotent-Replayed` header, a delayed copy was granted earlier, which is a violation.
 pub fn violations(resent: &[ResentAttempt]) -> Vec<String> {
     let mut violations = Vec::new();
     for ResentAttempt { record, response } in resent {

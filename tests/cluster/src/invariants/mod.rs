@@ -1,7 +1,8 @@
-//! Invariant checks, one per module.
+//! Checks of the invariants that a cluster must keep. Each invariant has its own module.
 //!
-//! Each check is a pure function from observations to violations, so unit tests can show that it detects
-//! them. Some modules also collect their observations. Messages cite the invariant ids of `docs/reliability.md`.
+//! Each check is a pure function from a test's observations to a list of violations, so unit tests can show
+//! that the check detects violations. Some modules also collect the observations from the cluster. A
+//! violation's message cites the invariant's id in `docs/reliability.md`.
 
 pub mod charged_once;
 mod checks;

@@ -1,4 +1,4 @@
-//! Charges match orders once all payments have settled.
+//! Checks that the payment provider's charges match the cluster's orders once all payments have settled.
 //!
 //! - Every captured charge has an order or was fully refunded.
 //! - Every order has one captured charge for its amount, or is cancelled with no net charge.
@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use crate::intent::LedgerIntent;
 use crate::order::Order;
 
-/// Compares the provider's ledger with the orders.
+/// Compares the provider's payment intents (`ledger`) with the orders, and describes each mismatch.
 pub fn violations(ledger: &[LedgerIntent], orders: &[Order]) -> Vec<String> {
     let by_payment: HashMap<&str, &Order> =
         orders.iter().map(|order| (order.payment_id.as_str(), order)).collect();

@@ -1,9 +1,10 @@
-//! No reservation stays in `paying` unless its buyer abandoned the payment.
+//! Checks that no reservation stays in the status `paying` unless its buyer abandoned the payment.
 
 use super::durability::ReservationLookups;
 use crate::attempt_record::{AttemptRecord, HoldState};
 
-/// Reports reservations that are still `paying` after all payments have settled.
+/// Reports reservations that are still `paying`, except those that their buyer abandoned. `lookups` must have
+/// been read after all payments had time to settle.
 pub fn violations(records: &[AttemptRecord], lookups: &ReservationLookups) -> Vec<String> {
     let abandoned: Vec<&str> = records
         .iter()

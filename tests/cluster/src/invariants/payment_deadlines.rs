@@ -1,5 +1,5 @@
-//! Every order was authorized before its deadline or found authorized by a last read of its intent, and
-//! abandoned payments end on time.
+//! Checks that payments meet their deadlines. An order must be created by its payment deadline, plus a short
+//! grace period. A payment that the buyer abandons must end on time.
 //!
 //! Test and cluster timestamps are comparable because all processes share one machine.
 
@@ -7,28 +7,30 @@ use std::time::{Duration, SystemTime};
 
 use super::recovery::RECOVERY_TIME_MAX;
 
-/// Allowed delay before a change is visible: the maximum recovery time plus one second.
+/// Allowed delay before a test sees a change: the time that a shard may need to recover, plus one second.
 const VISIBILITY_DELAY_MAX: Duration = RECOVERY_TIME_MAX.saturating_add(Duration::from_secs(1));
 
 /// Time allowed for a payment, from its first request.
 const PAYMENT_WINDOW: Duration = Duration::from_secs(120);
-/// Time after the deadline in which a last read of the intent can still find an authorization.
+/// Grace period after the payment deadline. The server reads the payment intent one last time in this period,
+/// and still creates the order if the payment is authorized.
 const FINAL_CHECK_GRACE: Duration = Duration::from_secs(30);
 
 /// Deadlines and observed timestamps of one payment.
 #[derive(Clone, Debug)]
 pub struct PaymentTiming {
     pub reservation: String,
-    /// Authorization deadline. `release_by` is the deadline for releasing the units.
+    /// The deadline for authorizing the payment.
     pub pay_by: SystemTime,
+    /// The deadline for returning the reserved units to stock.
     pub release_by: SystemTime,
     /// Creation time of the latest payment intent, in whole seconds.
     pub intent_created_at: Option<SystemTime>,
     /// Creation time of the order.
     pub ordered_at: Option<SystemTime>,
-    /// Start of the last poll at which the payment could still be authorized. `last_paying_at` is the start
-    /// of the last poll that returned `paying`.
+    /// When the test last polled the reservation and found that the payment could still be authorized.
     pub last_payable_at: Option<SystemTime>,
+    /// When the test last polled the reservation and found the status `paying`.
     pub last_paying_at: Option<SystemTime>,
 }
 

@@ -1,8 +1,7 @@
-//! Every shard is available within five seconds after a fault ends.
+//! Checks that every shard is available within five seconds after a fault ends.
 
 use std::time::Duration;
 
-/// Maximum recovery time.
 pub const RECOVERY_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// Reports the outages longer than [`RECOVERY_TIME_MAX`].

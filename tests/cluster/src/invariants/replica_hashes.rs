@@ -1,10 +1,11 @@
-//! Replicas have the same state hash at the same log index.
+//! Checks that a shard's replicas have the same state hash at the same log index.
 
 use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-/// Checks that the audit compared `replicas` replicas of each of `shards` shards and that their hashes match.
+/// Checks the state hashes in `audit`, a response of the cluster's audit endpoint. It must cover the expected
+/// numbers of shards and replicas, and the hashes of each shard must match.
 pub fn violations(audit: &Value, shards: usize, replicas: usize) -> Vec<String> {
     let compared = audit["shards"].as_array().cloned().unwrap_or_default();
     let mut violations = Vec::new();

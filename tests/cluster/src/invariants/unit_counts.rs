@@ -1,5 +1,6 @@
-//! Once every reservation request has a definite response, the held and sold units equal the acknowledged
-//! ones. More would mean a delayed duplicate or a double grant, and fewer a lost hold.
+//! Checks that a product's held and sold units match what the cluster acknowledged to its clients. Extra
+//! units mean that a delayed duplicate request took effect or that a request was granted twice. Missing units
+//! mean that a hold was lost. A request with an unknown outcome may or may not be counted.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +14,8 @@ pub struct UnitCounts {
     pub sold: u64,
 }
 
-/// Compares a product's final `units` with `records`, which must cover all of its reservation requests.
+/// Compares a product's final `units` with the clients' `records`, and describes any mismatch. `records` must
+/// cover every reservation request for the product.
 pub fn violation(records: &[AttemptRecord], product: &str, units: UnitCounts) -> Option<String> {
     let (mut min, mut max) = (UnitCounts::default(), UnitCounts::default());
     for record in records.iter().filter(|record| record.product == product) {
@@ -28,8 +30,8 @@ pub fn violation(records: &[AttemptRecord], product: &str, units: UnitCounts) ->
     })
 }
 
-/// Describes the reservations of `product` on `node` that match no record, each with its buyer's record.
-/// Reads only the first 100 reservations.
+/// Describes each reservation of `product` on `node` that is missing from `records`. The description includes
+/// the record of the same buyer, if any. Reads only the first 100 reservations.
 pub async fn unacknowledged_reservations(
     api: &Api,
     node: u64,

@@ -1,5 +1,5 @@
-//! Checks that no buyer exceeds a product's per-buyer limit (I12). Units are counted from events,
-//! independently of the shard's counters.
+//! Checks that no buyer exceeds a product's per-buyer limit. Units are counted from events, independently of
+//! the shard's counters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +21,7 @@ pub(crate) struct BuyerLimitCheck {
 }
 
 impl BuyerLimitCheck {
-    /// Processes an event of the entry at `index`.
+    /// Processes an event that was emitted by the Raft log entry at `index`.
     pub(super) fn on_event(&mut self, index: u64, event: &Event) {
         if let EventPayload::Reservation(view) = &event.payload {
             let has_ended = matches!(view.status, ReservationStatus::Expired | ReservationStatus::Cancelled);

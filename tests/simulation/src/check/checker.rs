@@ -1,7 +1,7 @@
 //! Observes every replica and checks invariants as entries and snapshots are applied.
 //!
-//! Each shard has a reference copy, which applies every committed entry once and against which the replicas
-//! are compared. Ids such as I8 name invariants in `docs/reliability.md`.
+//! Each shard has a reference copy that applies every committed entry once. The replicas are compared with
+//! that copy. Violation messages cite the invariants by their numbers in `docs/reliability.md`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -127,7 +127,7 @@ impl InvariantChecker {
         self.report_violations(violation);
     }
 
-    /// Records that a replica applied a membership. Returns whether it was the first to do so.
+    /// Records that a replica applied a Raft membership. Returns whether it was the first replica to do so.
     pub(crate) fn on_membership(&mut self, shard: ShardId, members: &Members) -> bool {
         let is_new = self.membership.on_membership(shard, members);
         if is_new {
@@ -151,7 +151,7 @@ impl InvariantChecker {
         }
     }
 
-    /// Returns whether every draw is over, and no queue or waitlist has anything more to do.
+    /// Returns whether every lottery draw is over, and no queue or waitlist has anything more to do.
     pub(crate) fn are_waiting_lists_idle(&self) -> bool {
         self.reference_shards
             .values()
@@ -159,12 +159,12 @@ impl InvariantChecker {
             .all(WaitingListCheck::is_idle)
     }
 
-    /// Allows the journals to drop the events that the receiver has acknowledged.
+    /// Allows replicas to drop stored events once the simulated event consumer has acknowledged them.
     pub(crate) fn allow_event_expiry(&mut self) {
         self.delivery.values_mut().for_each(|check| check.may_drop_acknowledged = true);
     }
 
-    /// Returns the cursor after which every replica's journal must have all events.
+    /// Returns the event sequence number after which every replica must still store all events.
     pub(crate) fn retention_cursor(&self, shard: ShardId) -> u64 {
         self.delivery[&shard].retention_cursor(self.reference_shard(shard))
     }

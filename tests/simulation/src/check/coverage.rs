@@ -1,5 +1,5 @@
-//! Counts rare commands and events, so that tests can require a campaign (a series of runs, one per seed) to
-//! cover each of them.
+//! Counts rare commands and events, so that tests can require a series of simulation runs to cover each of
+//! them. Each run has its own seed.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +10,8 @@ use engine::{Command, Event, EventPayload, Outcome};
 
 use super::reference::EntryEffects;
 
-/// Counters that a campaign must increment at least once per 50 seeds. They cover replica placement, cluster
-/// changes and lanes (a product's stock split over shards).
+/// Counters that must be incremented at least once per 50 runs. They cover replica placement, cluster changes
+/// and stock lanes. A lane is one shard's share of a product's stock.
 const COMMON_COUNTERS: [&str; 17] = [
     "responses from nodes without a replica",
     "responses from gateways",
@@ -31,7 +31,7 @@ const COMMON_COUNTERS: [&str; 17] = [
     "lanes: attempts sent to another lane",
     "lanes: last units reserved",
 ];
-/// Counters that a campaign must increment at least once per 200 seeds.
+/// Counters that must be incremented at least once per 200 runs.
 const RARE_COUNTERS: [&str; 6] = [
     "replicas opened after a deletion",
     "gateways added",
@@ -41,7 +41,8 @@ const RARE_COUNTERS: [&str; 6] = [
     "lanes: holds enlarged",
 ];
 
-/// Returns the counters that are too low for a campaign of `seeds` runs with the default options.
+/// Returns the names of the counters that are too low for that many runs. The minimums assume the
+/// simulation's default options.
 pub(crate) fn missing_counters(counts: &BTreeMap<String, u64>, seeds: u64) -> Vec<&'static str> {
     let required = COMMON_COUNTERS
         .map(|name| (name, seeds / 50))
@@ -53,7 +54,7 @@ pub(crate) fn missing_counters(counts: &BTreeMap<String, u64>, seeds: u64) -> Ve
         .collect()
 }
 
-/// Returns the counters to increment for an applied entry.
+/// Returns the names of the counters to increment for an applied Raft log entry.
 pub(super) fn counters(effects: &EntryEffects<'_>) -> impl Iterator<Item = &'static str> {
     let applied = effects.batch.proposals.iter().zip(&effects.outcomes);
     let done = applied.filter(|(_, outcome)| matches!(outcome, Outcome::Done(_)));

@@ -1,8 +1,5 @@
-//! Checks event delivery (I13). The expected events come from the checker's reference copy of the shard, so
-//! they do not depend on any node's journal (its event files).
-//!
-//! A cursor is the sequence number of the last acknowledged event. A replay is an operator's request to move
-//! the cursor, and increments the replay count.
+//! Checks that the simulated event receiver gets every event that it subscribed to, in order. The expected
+//! events come from a reference copy of the shard, so they do not depend on any node's event files.
 
 use std::collections::BTreeMap;
 
@@ -17,9 +14,10 @@ pub(crate) struct DeliveryCheck {
     shard: ShardId,
     plan: ReceiverPlan,
     consumer: ConsumerName,
-    /// For each replay count, the sequence number up to which the receiver needs no more events.
+    /// The sequence number up to which the receiver needs no more events, keyed by the number of replays so
+    /// far. A replay is an operator's request to deliver events from another position.
     received_up_to: BTreeMap<u32, u64>,
-    /// The highest cursor that the shard has committed.
+    /// The highest cursor (sequence number of the last acknowledged event) that the shard has committed.
     acknowledged_max: u64,
     /// For each node, the log index that its process had applied when it last sent a batch. The node reads
     /// its next batch from the state at that index or a later index.
@@ -45,7 +43,7 @@ impl DeliveryCheck {
         self.applied_at_last_delivery.remove(&node);
     }
 
-    /// Checks that the newest entry has not moved the cursor past an event that the receiver needs.
+    /// Checks that the newest log entry has not moved the cursor past an event that the receiver needs.
     pub(super) fn on_entry(&mut self, reference: &ReferenceShard) -> Option<String> {
         let cursor = reference.state().consumer_cursor(&self.consumer)?;
         let replay_count = reference.state().replay_count(&self.consumer);
@@ -58,7 +56,7 @@ impl DeliveryCheck {
         ))
     }
 
-    /// Checks a batch from a node that has applied the log up to `applied_index`.
+    /// Checks a batch of events from a node that has applied the log up to `applied_index`.
     pub(super) fn on_delivery(
         &mut self,
         reference: &ReferenceShard,
@@ -74,8 +72,8 @@ impl DeliveryCheck {
             return Err(format!("event {skipped} was skipped"));
         }
         let start = cursor + batch.missed_count;
-        // The journal has only some of the events from before the receiver's subscription or before an
-        // upgrade.
+        // A replay may miss events that a node no longer stores. Nodes store only some of the events from
+        // before the receiver's subscription or before a state machine upgrade.
         let missable_sequence_max = if self.may_drop_acknowledged {
             self.acknowledged_max
         } else {
@@ -103,15 +101,15 @@ impl DeliveryCheck {
     /// Returns whether the receiver is subscribed and has every event that it wants since the latest replay.
     pub(super) fn is_complete(&self, reference: &ReferenceShard) -> bool {
         self.received_up_to.last_key_value().is_some_and(|(_, &received)| {
-            // A node reports dropped events only together with the next event, so it never reports those at
-            // the end.
+            // A node reports dropped events only together with the next event that it delivers. If the newest
+            // events were dropped, no report comes, so count all acknowledged events as received.
             let received =
                 if self.may_drop_acknowledged { received.max(self.acknowledged_max) } else { received };
             self.first_subscribed_sequence(reference, received, u64::MAX).is_none()
         })
     }
 
-    /// Returns the cursor after which every replica's journal must have all events.
+    /// Returns the sequence number after which every replica must still store all events.
     pub(super) fn retention_cursor(&self, reference: &ReferenceShard) -> u64 {
         let dropped_max = if self.may_drop_acknowledged { self.acknowledged_max } else { 0 };
         reference.state().journal_start_cursor().max(dropped_max)

@@ -1,5 +1,6 @@
-//! Checks that an accepted edit gives the hold the requested values and the matching total price. The stock
-//! and expiry checks rely on this, because they take the edited values from the hold's events.
+//! Checks that an accepted edit gives a reservation the requested values and the matching total price. The
+//! simulation's stock and expiry checks rely on this check, because they take the edited values from the
+//! reservation's events.
 
 use engine::view::{ReservationStatus, ReservationView};
 use engine::{Command, CommandSuccess, EditReservation, Outcome};

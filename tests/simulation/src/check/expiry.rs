@@ -1,13 +1,13 @@
-//! Checks hold expiry (I6): in virtual time, no hold expires early by more than 0.1% of its duration, or late
-//! by more than a second while the cluster is healthy.
+//! Checks that holds (unpaid reservations) expire on time, measured in the simulation's virtual time. A hold
+//! may expire early by at most 0.1% of its duration. In a healthy cluster, it may be at most a second late.
 //!
 //! A new leader gets the time from other nodes and cannot tell how long their messages were delayed. On slow
 //! links, a hold that spans two elections may therefore expire early by up to one round trip. The check
-//! allows nothing extra for a wrong wall clock.
+//! allows for that, but allows nothing extra for a wrong wall clock.
 //!
-//! A payment times out between its deadline and the end of a grace period. The leader reads the payment from
-//! the provider once more at the deadline. If the buyer finished 3-D Secure before the deadline, that read
-//! shows it, so the payment may time out only at the end of the grace period.
+//! Also checks that a payment times out between its deadline and the end of a grace period. At the deadline,
+//! the leader reads the payment from the payment provider once more. That read shows whether the buyer
+//! finished 3-D Secure in time. If the buyer did, the payment must not time out before the grace period ends.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,24 +21,24 @@ const LATENESS_MAX_MS: u64 = 1_000;
 const HEALTHY_PERIOD_MIN_MS: u64 = 3_000;
 /// Tolerance for rounding to milliseconds and for one message delay.
 const ROUNDING_TOLERANCE_MS: u64 = 5;
-/// The documented grace period after a payment's deadline.
+/// The grace period after a payment's deadline.
 const PAYMENT_GRACE_MS: u64 = 30_000;
 
-/// The timing of every hold.
+/// Records the timing of every hold and payment, and reports those that expire early or late.
 #[derive(Debug, Default)]
 pub(crate) struct ExpiryCheck {
     /// When the client first requested each hold.
     requested_at: BTreeMap<ReservationId, u64>,
-    /// For each shard, the latest request time among the holds in its log. No client requests the hold that a
-    /// shard creates for a waitlist offer or a lottery win, so this time is used instead. It is a lower
-    /// bound, because later log entries were proposed after it.
+    /// For each shard, the latest request time among the holds in its log. A shard creates some holds itself,
+    /// for waitlisted buyers and lottery winners. Such a hold has no request, so this time stands in for its
+    /// request time. The hold cannot be older, because it comes later in the log.
     latest_requested_at: BTreeMap<ShardId, u64>,
     /// When a replica first applied each hold.
     applied_at: BTreeMap<ReservationId, u64>,
     /// Reservations with a payment in progress.
     paying_reservations: BTreeSet<ReservationId>,
-    /// When each hold was last created, edited or resumed after a failed payment, and its deadline since
-    /// then.
+    /// For each hold, the time at which it was last created, edited or resumed after a failed payment, and
+    /// the deadline that it then had.
     last_held: BTreeMap<ReservationId, (u64, UnixMillis)>,
     /// When the buyer finished 3-D Secure, by reservation and payment attempt.
     authenticated_at: BTreeMap<(ReservationId, u8), u64>,
@@ -130,7 +130,8 @@ impl ExpiryCheck {
         if !self.checked_timeouts.insert((id, attempt)) {
             return None;
         }
-        // An attempt without an amount started under state machine version 1, which has no grace period.
+        // Only version 1 of the shard's state machine starts attempts without an amount. That version has no
+        // grace period.
         let grace_end = payment.pay_by.0 + payment.amount.map_or(0, |_| PAYMENT_GRACE_MS);
         let lateness = time.0.saturating_sub(grace_end);
         let time_to_deadline_ms = payment.pay_by.since(view.created_at).0;
@@ -151,7 +152,7 @@ impl ExpiryCheck {
         ))
     }
 
-    /// Returns whether the cluster has been healthy since well before `due`.
+    /// Returns whether the current fault-free period began at least `HEALTHY_PERIOD_MIN_MS` before `due`.
     fn was_healthy(&self, due: u64) -> bool {
         self.healthy_since.is_some_and(|since| since + HEALTHY_PERIOD_MIN_MS <= due)
     }
@@ -165,7 +166,7 @@ mod tests {
     use super::*;
     use crate::check::fixtures::{reservation_event, sample_reservation};
 
-    /// Returns the check of a healthy cluster in which `hold` was created at time 0.
+    /// Returns an `ExpiryCheck` for a healthy cluster in which `hold` was created at time 0.
     fn expiry_check_with_hold(hold: &ReservationView) -> ExpiryCheck {
         let mut check = ExpiryCheck { healthy_since: Some(0), ..ExpiryCheck::default() };
         check.on_request(hold.id, 0);

@@ -1,9 +1,9 @@
-//! Checks fairness (I11): within a leader term, units of a product are granted in the order in which the
-//! leader received the reservation requests.
+//! Checks fairness: within a leader term, units of a product are granted in the order in which the leader
+//! received the reservation requests.
 //!
-//! A product's stock can be split into lanes, one per shard. Fairness then holds for each lane, with one
-//! exception: if a hold edit or a transfer between lanes takes the units after a request was proposed, that
-//! request waits for units from another lane. The requests proposed with it do not wait.
+//! If a product's stock is split over several shards, each shard's share (a lane) is checked separately. Such
+//! products have one exception. A request can find its lane sold out when it is applied, and then wait for
+//! units from another lane. Later requests may overtake it, so its order is not checked.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,14 +13,14 @@ use node::shard::request::{LeaderRequest, LeaderTerm};
 use super::reference::EntryEffects;
 use super::write_id::{reserve_of_command, reserve_of_op};
 
-/// The arrival order of reservation requests at each leader, and the position of the last one granted per
-/// product.
+/// Numbers the reservation requests as they arrive at each leader, and remembers for each product the number
+/// of the last request granted.
 #[derive(Debug, Default)]
 pub(crate) struct FairnessCheck {
     arrival_count: u64,
     arrivals: BTreeMap<(ShardId, LeaderTerm, ReservationId), Vec<u64>>,
     last_granted_arrival: BTreeMap<(ShardId, LeaderTerm, ProductId), u64>,
-    /// The requests that lacked units when they were applied.
+    /// The requests that were refused as sold out when they were applied.
     sold_out_requests: BTreeSet<(LeaderTerm, ReservationId)>,
 }
 
@@ -41,7 +41,7 @@ impl FairnessCheck {
         }
     }
 
-    /// Checks that an entry's grants follow arrival order.
+    /// Returns a message for each reservation that a Raft log entry granted out of arrival order.
     pub(crate) fn violations(&mut self, shard: ShardId, effects: &EntryEffects<'_>) -> Vec<String> {
         let leader_term = LeaderTerm::from(effects.leader);
         let mut violations = Vec::new();

@@ -1,4 +1,4 @@
-//! Sample views and events for the tests of the checks.
+//! Sample reservations and events for the unit tests of the simulation's invariant checks.
 
 use engine::view::{ReservationStatus, ReservationView};
 use engine::{Event, EventPayload, ReservationId, ShardId, UnixMillis};

@@ -50,7 +50,7 @@ impl OpHistory {
         records.len() - 1
     }
 
-    /// Records that the request reached a node's machine.
+    /// Records that the request reached the simulated machine that hosts a node.
     pub(crate) fn record_arrival(&self, record_id: usize) {
         self.records.borrow_mut()[record_id].arrived_at = Some(self.clock.now_ms());
     }
@@ -76,12 +76,12 @@ impl OpHistory {
         self.checker.borrow_mut().report_violations(violation);
     }
 
-    /// Records that the provider has accepted a buyer's response to a 3-D Secure challenge.
+    /// Records that the payment provider has accepted a buyer's response to a 3-D Secure challenge.
     pub(crate) fn record_authentication(&self, reservation: ReservationId, attempt: u8) {
         self.checker.borrow_mut().expiry.on_authenticated(reservation, attempt, self.clock.now_ms());
     }
 
-    /// Returns the buyers whose erasure was acknowledged.
+    /// Returns the buyers for whom a request to erase their personal data was acknowledged.
     pub(crate) fn erased_buyers(&self) -> BTreeSet<BuyerId> {
         let erased_buyer = |record: &OpRecord| match &record.op {
             ShardOp::Command(Command::EraseBuyer(buyer), _) => record.response().map(|_| buyer.clone()),
@@ -118,7 +118,7 @@ fn counter_name(result: &ClientResult) -> &'static str {
     }
 }
 
-/// Checks durability: an acknowledged write was applied by some replica, so it is durable on a quorum.
+/// Checks that some replica has applied an acknowledged write, which implies that a quorum has stored it.
 fn check_acknowledged_write(record: &OpRecord, checker: &InvariantChecker) -> Option<String> {
     let write = record.acknowledged_write()?;
     let is_applied = checker.reference_shard(record.shard).write_indexes.contains_key(&write);

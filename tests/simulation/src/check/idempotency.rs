@@ -1,9 +1,11 @@
-//! Checks idempotency (I7).
+//! Checks that the requests of a simulation run were handled idempotently.
 //!
-//! A key has at most one effect and one successful response. A different body under the same key is refused
-//! without effect. Once a request is refused, no earlier request with the same key and body may be granted.
+//! An idempotency key has at most one effect and one successful response. A different body under the same key
+//! is refused without effect. Once a request is refused, no earlier request with the same key and body may be
+//! granted (applied).
 //!
-//! A request that got a "not executed" error has no effect, so that the buyer can safely buy elsewhere.
+//! A request that was reported as not executed must have no effect, so that the buyer can safely buy
+//! elsewhere.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -67,7 +69,8 @@ fn violations_for_key(records: &[&OpRecord], writes: &BTreeMap<WriteId, u64>) ->
     violations
 }
 
-/// Returns whether two responses are equal, except that an erasure may have removed the buyer from one.
+/// Returns whether two responses are equal. One of them may lack the buyer, because a buyer's personal data
+/// can be erased between the two requests.
 fn is_same_response(one: &ShardResponse, other: &ShardResponse) -> bool {
     let is_redacted_copy = |copy: &ShardResponse, original: &ShardResponse| {
         let ShardResponse::Return(mut view) = original.clone() else { return false };
@@ -88,8 +91,8 @@ fn check_against_granted(record: &OpRecord, granted: &OpRecord) -> Option<String
             describe_body(granted)
         ));
     }
-    // `NotReady` asks the client to retry: the node has not seen the required state machine version activated
-    // yet.
+    // `NotReady` is not a final refusal, so it is ignored. It asks the client to retry until the node has
+    // activated the state machine version that the request needs.
     let refusal =
         record.refusal().filter(|refusal| !matches!(refusal, Refusal::KeyReused | Refusal::NotReady))?;
     (is_same_body && record.arrived_at > granted.arrived_at).then(|| {

@@ -1,5 +1,5 @@
-//! Checks that stock is never oversold (I1) and no unit is created or lost (I2). Units are counted from
-//! events, independently of the shard's counters.
+//! Checks that stock is never oversold and that no unit is created or lost. Units are counted from events,
+//! independently of the shard's counters.
 
 use std::collections::BTreeMap;
 
@@ -45,7 +45,8 @@ impl InventoryCheck {
         let previous = self.reservations.insert(view.id, (view.status, units));
         match previous {
             Some((ReservationStatus::Held | ReservationStatus::Paying, units)) => counts.held -= units,
-            // The order's events account for its units from here on, and may already have restocked them.
+            // The units were already counted as sold, and a refund or return may have restocked them since.
+            // Do not count them again.
             Some((ReservationStatus::Paid, _)) if view.status == ReservationStatus::Paid => return None,
             _ => {}
         }

@@ -1,12 +1,13 @@
-//! Checks each product with lanes as a whole (I20). A lane is one shard's share of a product's stock, and
-//! transfers move units between lanes. The other checks treat each lane as a separate product of its shard.
+//! Checks the invariants of products whose stock is split into lanes. A lane is one shard's share of the
+//! stock, and transfers move units between lanes. This check looks at all lanes of a product together,
+//! whereas the simulation's other checks treat each lane as a separate product.
 //!
-//! The lanes have no common log, so their log entries are ordered by the time at which any replica first
-//! applied them. A follower can apply an entry before the leader does, but reads show the entry only once the
-//! leader has applied it.
+//! Each lane has its own Raft log, so this check orders log entries by the time at which any replica first
+//! applied them. A follower can apply an entry before the leader does, but clients see the entry only once
+//! the leader has applied it.
 //!
-//! The check does not rely on the lanes' own counters. It derives the product's total from events, and the
-//! units in transit from the logged commands.
+//! The check does not rely on the lanes' own counters. It derives the product's total stock from events, and
+//! the units in transit from the logged commands.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,7 +37,7 @@ pub(crate) struct LaneCheck {
 
 #[derive(Debug, Default)]
 struct MultiLaneProduct {
-    /// The initial stock plus all adjustments.
+    /// The initial stock plus all stock adjustments.
     total: u64,
     stocks: BTreeMap<u16, Stock>,
     terms: BTreeMap<u16, LaneTerms>,
@@ -84,8 +85,8 @@ impl LaneCheck {
         self.products.get(product).map(|product| product.available)
     }
 
-    /// Records that the leader that proposed the entry at `index` has applied it, and therefore all earlier
-    /// entries.
+    /// Records that the log entry at `index` has been applied by the leader that proposed it. That leader has
+    /// then applied all earlier entries too.
     pub(super) fn on_applied_by_leader(&mut self, now: u64, shard: ShardId, index: u64) {
         for product in self.products.values_mut() {
             product.pending_gains.retain(|entry, _| entry.0 != shard || entry.1 > index);
@@ -93,7 +94,8 @@ impl LaneCheck {
         }
     }
 
-    /// Processes an entry, given by its shard and index, that was first applied at `now`.
+    /// Processes a log entry that was first applied at `now`, and returns any violations. `entry` is the
+    /// entry's shard and log index.
     pub(super) fn violations(
         &mut self,
         now: u64,
@@ -143,7 +145,8 @@ impl LaneCheck {
             if available > product.available {
                 product.pending_gains.insert(entry, available - product.available);
             }
-            // A later loss in the same shard first takes the units that its leader has yet to apply.
+            // If the available units decreased, first cancel this shard's earlier increases that its leader
+            // has not applied yet.
             let mut loss = product.available.saturating_sub(available);
             for (_, gain) in product.pending_gains.range_mut((entry.0, 0)..entry).rev() {
                 let cancelled = loss.min(*gain);
@@ -155,15 +158,16 @@ impl LaneCheck {
         violations
     }
 
-    /// Records the terms (the product settings that lanes copy from lane 0) of each lane in `state`. Called
-    /// after the shard has applied an entry.
+    /// Records the sale terms (the product's settings) of each lane in `state`. Every lane must copy its
+    /// terms from lane 0. Called after the shard has applied a log entry.
     pub(super) fn record_terms(&mut self, state: &Shard) {
         for (id, product) in &mut self.products {
             product.terms.extend(state.lane_view(id).map(|view| view.lane).zip(state.lane_terms(id)));
         }
     }
 
-    /// Checks that an event about the whole product comes from lane 0 and has the whole total.
+    /// Checks that a product event or stock adjustment event comes from lane 0 and reports the total stock of
+    /// all lanes.
     fn check_product_event(
         &mut self,
         event: &Event,
@@ -182,7 +186,8 @@ impl LaneCheck {
         })
     }
 
-    /// Returns the counter to increment, if any.
+    /// Records the reservation or order in `event`. Returns the name of the simulation counter that counts
+    /// this kind of event, if there is one.
     fn on_event(&mut self, now: u64, event: &Event) -> Option<&'static str> {
         self.buyer_limits.on_event(now, event);
         match &event.payload {

@@ -1,13 +1,13 @@
-//! Checks that the history is linearizable (I9), using the log as a witness.
+//! Checks that the clients' operations are linearizable, using the order of the Raft log.
 //!
 //! Every write is in the log, so the log fixes the order of writes. A read (a query, or a refusal that was
 //! not logged) must observe the state at some log index. That index must be at least the index of every
-//! operation that completed before the read was invoked, and some replica must have applied it by the time
-//! the read completed. Choosing the smallest valid index is optimal because it constrains later reads the
+//! operation that completed before the read was invoked. Some replica must also have applied that index by
+//! the time the read completed. The check picks the smallest valid index, which constrains later reads the
 //! least.
 //!
-//! Given the write order, this check is exact and takes O(n log n). Without it, the problem is NP-complete
-//! (Gibbons and Korach, 1997).
+//! Because the write order is known, this check is exact and takes O(n log n). With an unknown write order,
+//! the problem is NP-complete (Gibbons and Korach, 1997).
 
 use std::collections::BTreeMap;
 
@@ -28,18 +28,18 @@ enum Observation<'a> {
     Write(u64),
     /// The product had fewer than this many units available.
     SoldOut(&'a ProductId, u32),
-    /// The buyer's units plus the requested quantity exceeded this limit.
+    /// The buyer's units plus the requested quantity exceeded this per-buyer purchase limit.
     LimitReached(&'a Reserve, u32),
-    /// The object did not exist. It is created at this index, or never.
+    /// The object did not exist. Holds the log index at which it was created, or `None` if it never was.
     NotFound(Option<u64>),
     /// The product had this stock.
     Stock(&'a ProductId, engine::Stock),
     /// The reservation had this status.
     Reservation(ReservationId, engine::view::ReservationStatus),
-    /// The order had this state, in memory or in the archive.
+    /// The order had this state. The first field holds all states that the order ever had.
     Order(&'a ValueHistory<OrderView>, &'a OrderView),
     Refund(&'a ValueHistory<RefundView>, &'a RefundView),
-    /// The result depends on a queue, waitlist or draw (lottery). Holds the first log index whose state is
+    /// The result depends on a queue, waitlist or lottery draw. Holds the first log index whose state is
     /// consistent with the result, if any.
     Access(Option<u64>),
     /// The result places no constraint that is checked here.
@@ -93,7 +93,8 @@ fn linearization_index(
     let matching_index = match access.map_or_else(|| observation(reference, record), Observation::Access) {
         Observation::Access(index) => index,
         Observation::Unchecked => return Ok(None),
-        // No lower bound: a replayed response refers to the write of an earlier request with the same key.
+        // `from` does not apply: a retried request gets the result of an earlier write with the same
+        // idempotency key.
         Observation::Write(index) => (index <= to).then_some(index),
         Observation::SoldOut(product, quantity) => {
             reference.stock_history.get(product).and_then(|versions| {
@@ -123,8 +124,8 @@ fn linearization_index(
             versions.first_match(from, to, |refund| refund == observed)
         }
     };
-    // The state machine may also have refused the request partway through an entry's batch, in an
-    // intermediate state that has no log index.
+    // A log entry holds a batch of commands. The request may have been refused partway through a batch, in an
+    // intermediate state that has no log index. The index of that entry is then also valid.
     let refused_at =
         record.refusal().and(record.reservation()).and_then(|id| reference.first_refusal_index(id, from, to));
     let index = matching_index.into_iter().chain(refused_at).min();
@@ -174,8 +175,8 @@ fn observation<'a>(reference: &'a ReferenceShard, record: &'a OpRecord) -> Obser
 /// Returns the index at which the target of `op` was created: `Some(None)` if it never was, and `None` if
 /// this kind of operation is not checked.
 ///
-/// There is no other cause of "not found": clients request only their own objects, reservations are retained
-/// for a day, and archived orders are still found.
+/// A "not found" result can only mean that the target was not created yet: simulated clients request only
+/// their own objects, reservations are retained for a day, and archived orders are still found.
 fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64>> {
     let product = |id| reference.stock_history.get(id).and_then(ValueHistory::creation_index);
     let reservation =
@@ -238,8 +239,8 @@ mod tests {
         })
     }
 
-    /// Returns a product and a shard whose log creates the product (index 2), reserves the per-buyer maximum
-    /// (index 3) and cancels the reservation (index 4).
+    /// Returns a shard and its product. The shard's log creates the product (index 2), reserves the per-buyer
+    /// maximum (index 3) and cancels the reservation (index 4).
     fn sample_shard() -> (ReferenceShard, ProductId) {
         let catalog = SimCatalog::random(&SimRng::new(1), 1, false);
         let mut put = catalog.products[0].put_command.clone();

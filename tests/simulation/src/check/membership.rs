@@ -1,4 +1,5 @@
-//! Follows the committed membership of each shard, and checks the results of cluster changes (I19).
+//! Tracks the committed Raft membership of each shard. Checks that no voter deletes its replica, and that the
+//! replicas are placed correctly after nodes are added or removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,14 +38,15 @@ impl MembershipCheck {
         is_new
     }
 
-    /// Returns whether the node has deleted an earlier replica of the shard.
+    /// Records that a node opened a replica. Returns whether the node had deleted its previous replica of the
+    /// shard.
     pub(super) fn on_opened(&mut self, node: u64, shard: ShardId) -> bool {
         self.deleted_replicas.remove(&(node, shard))
     }
 
     /// Records that a node deleted its replica, and returns a violation if the node is a voter of the shard.
-    /// The node may have been added back as a learner by now, but it cannot have been promoted while its
-    /// replica was closed.
+    /// Since the replica closed, the node may have been added back as a learner, which is allowed. It cannot
+    /// have been promoted to voter while its replica was closed.
     pub(super) fn on_deleted(&mut self, node: u64, shard: ShardId) -> Option<String> {
         self.deleted_replicas.insert((node, shard));
         self.is_voter(node, shard).then(|| {
@@ -52,8 +54,8 @@ impl MembershipCheck {
         })
     }
 
-    /// Checks that each shard has the requested number of voters, that every voter is a storage node of
-    /// `roster`, and that the shard has no other member.
+    /// Checks that each shard has the number of voters that `layout` specifies, that every voter is a storage
+    /// node in `layout`, and that the shard has no other member.
     pub(crate) fn placement_violations(&self, layout: &ClusterLayout) -> Vec<String> {
         let (storage_nodes, replicas) = (BTreeSet::from_iter(layout.storage_nodes()), layout.replicas);
         let is_placed = |members: &Members| {

@@ -1,6 +1,8 @@
-//! Invariant checks, run after each applied entry and over the full history at the end of a run.
+//! Checks the system's invariants in a simulation. Checks run after each applied Raft entry, and over the
+//! full history at the end of a simulation run.
 //!
-//! Each violation names its invariant, with the id under which `docs/reliability.md` lists it.
+//! Each violation message contains the name and id of the broken invariant. `docs/reliability.md` lists the
+//! ids.
 
 mod buyer_limit;
 mod checker;

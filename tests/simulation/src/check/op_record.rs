@@ -11,9 +11,9 @@ use crate::machine::ClientResult;
 pub(crate) struct OpRecord {
     pub(crate) shard: ShardId,
     pub(crate) op: ShardOp,
-    /// When the client sent the request. `arrived_at` is when it reached the node's machine, even if the node
-    /// was paused, and `completed_at` is when the client got a result.
+    /// When the client sent the request, in simulated milliseconds.
     pub(crate) invoked_at: u64,
+    /// When the request reached the node's machine, even if the node was paused.
     pub(crate) arrived_at: Option<u64>,
     pub(crate) completed_at: Option<u64>,
     pub(crate) result: Option<ClientResult>,
@@ -51,8 +51,8 @@ impl OpRecord {
         }
     }
 
-    /// Returns the write that this request would cause. Its id distinguishes the request from others with the
-    /// same key.
+    /// Returns the id of the write that this request would cause. The id distinguishes the request from
+    /// others with the same idempotency key.
     pub(crate) fn intended_write(&self) -> Option<WriteId> {
         match &self.op {
             ShardOp::Command(Command::AdjustStock(adjust), _) => Some(WriteId::Adjusted(adjust.id)),

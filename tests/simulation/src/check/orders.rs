@@ -1,5 +1,6 @@
-//! The expected state of orders and refunds once archiving starts (I14, I15). Only events change the expected
-//! state, so an order must look the same in memory, in an archive file, and after it is restored to memory.
+//! Tracks the expected state of orders and refunds, to check that moving them to archive files does not alter
+//! them. Only events change the expected state, so an order must look the same in memory, in an archive file,
+//! and after it is restored to memory.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +16,7 @@ pub(crate) struct OrderHistory {
 }
 
 impl OrderHistory {
-    /// Starts from `state`, which must have no archive.
+    /// Starts from `state`, in which no order may be archived yet.
     pub(super) fn new(state: &StateSnapshot) -> OrderHistory {
         let mut history = OrderHistory::default();
         state.order_views().for_each(|order| history.orders.entry(order.id).or_default().push(0, order));
@@ -23,7 +24,7 @@ impl OrderHistory {
         history
     }
 
-    /// Processes an event of the entry at `index`.
+    /// Updates the expected state with an event that the Raft log entry at `index` emitted.
     pub(super) fn on_event(&mut self, index: u64, event: &Event) {
         let changed = match &event.payload {
             EventPayload::Order(order) => vec![OrderView::clone(order)],
@@ -50,7 +51,8 @@ impl OrderHistory {
         self.refunds.values().filter_map(ValueHistory::latest)
     }
 
-    /// Compares a replica's orders and refunds, from memory and archive together, with their latest states.
+    /// Compares a replica's orders and refunds, including the archived ones, with the expected state. Returns
+    /// a description of the first difference.
     pub(crate) fn compare(&self, mut orders: Vec<OrderView>, mut refunds: Vec<RefundView>) -> Option<String> {
         orders.sort_by_key(|order| order.id);
         refunds.sort_by_key(|refund| refund.id);
@@ -72,7 +74,8 @@ pub(super) fn without_buyer(mut order: OrderView) -> OrderView {
     order
 }
 
-/// Removes the buyer id and metadata from `event`, as an erasure does. Returns the removed buyer id.
+/// Removes the buyer id and metadata from `event`, as erasing the buyer's personal data does. Returns the
+/// removed buyer id.
 pub(super) fn redact(event: &mut Event) -> Option<BuyerId> {
     let (buyer, metadata) = match &mut event.payload {
         EventPayload::Reservation(view) => (&mut view.buyer, &mut view.metadata.0),

@@ -1,5 +1,5 @@
-//! Checks the provider's ledger: no reservation is charged twice (I4), and each order shows its charge's
-//! captured amount, refunds and dispute (I5).
+//! Checks the payment provider's ledger. No reservation may be charged twice, and each order must show the
+//! captured amount, refunds and dispute of its charge.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,13 +9,13 @@ use simulator::{
     AccountAudit, Audit, AuditedDispute, AuditedIntent, DisputeStatus, IntentStatus, RefundStatus,
 };
 
-/// The latest state of every order, as a consumer of events sees it.
+/// Tracks orders and pending refunds from the cluster's events, to compare them with the provider's ledger.
 #[derive(Debug, Default)]
 pub(crate) struct PaymentCheck {
     orders: BTreeMap<OrderId, OrderView>,
     pending_refunds: BTreeSet<RefundId>,
-    /// Whether the provider has forgotten its idempotency keys. The check for duplicate intents is then
-    /// skipped, because it needs the keys' stored responses to tell whether a second intent was allowed.
+    /// Whether the provider has forgotten its idempotency keys. The check for duplicate payment intents is
+    /// then skipped, because it needs the keys' stored responses to tell whether a second intent was allowed.
     pub(crate) have_keys_expired: bool,
 }
 
@@ -84,8 +84,8 @@ impl PaymentCheck {
     }
 }
 
-/// Checks that a reservation has at most one charge that is captured and not fully refunded, and every such
-/// charge belongs to a reservation.
+/// Checks the charges that are captured and not fully refunded. Each must belong to a reservation, and no
+/// reservation may have more than one.
 pub(crate) fn duplicate_charges(ledger: &Audit) -> Vec<String> {
     let mut charged: BTreeMap<Option<&String>, Vec<&AuditedIntent>> = BTreeMap::new();
     for intent in intents(ledger).filter(|intent| net_amount(intent) > 0) {

@@ -1,4 +1,5 @@
-//! The reference copy of a shard: every entry that any replica has applied, and the state that results.
+//! The reference copy of a shard, against which the simulation checks replicas and responses. It holds every
+//! log entry that any replica has applied, and the resulting state.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +19,7 @@ use super::write_id::{WriteId, reserve_of_command};
 #[derive(Debug)]
 pub(crate) struct ReferenceEntry {
     pub(crate) log_id: LogId,
-    /// Time of the first apply. Clients can observe the entry from then on.
+    /// When a replica first applied the entry. Clients can observe the entry from then on.
     pub(crate) applied_at: u64,
     /// Expected state hash after this entry.
     pub(crate) hash: u64,
@@ -32,11 +33,12 @@ pub(crate) struct LoggedRequest {
     pub(crate) outcome: Outcome,
 }
 
-/// The reference log and state of a shard, indexed for the history checks.
+/// The reference log and state of a shard, with indexes for checking the responses that clients received.
 pub(crate) struct ReferenceShard {
     state: Shard,
     entries: BTreeMap<u64, ReferenceEntry>,
-    /// Logged reservation requests by reservation id. An id has several if it was sent more than once.
+    /// Logged reservation requests by reservation id. A request that was sent more than once can appear
+    /// several times.
     pub(crate) reserve_requests: BTreeMap<ReservationId, Vec<LoggedRequest>>,
     /// The log index of each write that can be acknowledged to a client.
     pub(crate) write_indexes: BTreeMap<WriteId, u64>,
@@ -44,14 +46,15 @@ pub(crate) struct ReferenceShard {
     pub(crate) reservation_status_history: BTreeMap<ReservationId, ValueHistory<ReservationStatus>>,
     /// The log index at which each order was created.
     pub(crate) order_creation_indexes: BTreeMap<OrderId, u64>,
-    /// Held and purchased units per buyer and product.
+    /// Checks per-buyer limits by tracking the units that each buyer holds or has bought of each product.
     pub(crate) buyer_limits: BuyerLimitCheck,
     /// Every event, in order.
     events: Vec<Event>,
-    /// The log index of each buyer's first erasure. No buyer orders again after it.
+    /// The log index at which each buyer's personal data was first erased. Simulated buyers place no orders
+    /// after their erasure.
     pub(crate) erasure_indexes: BTreeMap<BuyerId, u64>,
     order_history: Option<OrderHistory>,
-    /// The checker for queues, waitlists and draws (lotteries). Set only in the runs that have them.
+    /// The checker for queues, waitlists and lottery draws. `None` in simulation runs that use none of these.
     pub(super) waiting_list_check: Option<WaitingListCheck>,
 }
 
@@ -88,7 +91,7 @@ impl ReferenceShard {
         &self.state
     }
 
-    /// Starts to track the state of each order. No order may be archived yet.
+    /// Starts to track the state of each order. Call this before any order is archived.
     pub(super) fn start_order_history(&mut self) {
         self.order_history = Some(OrderHistory::new(&self.state.snapshot()));
     }
@@ -101,8 +104,9 @@ impl ReferenceShard {
         &self.events[self.events.partition_point(|event| event.sequence <= cursor)..]
     }
 
-    /// Checks that `event` is the committed event `sequence`, as read from the state at `read_index` or a later
-    /// one. Returns whether it is redacted.
+    /// Checks that `event` equals the committed event with the number `sequence`. Returns whether its buyer
+    /// data was redacted. The event was read at log index `read_index` or later, so it must be redacted if
+    /// its buyer had been erased by that index.
     pub(crate) fn check_event(&self, sequence: u64, event: &Event, read_index: u64) -> Result<bool, String> {
         let committed = self
             .events_after(sequence - 1)
@@ -148,8 +152,8 @@ impl ReferenceShard {
         self.entries.range(index..).map(|(_, entry)| entry.hash).collect()
     }
 
-    /// Records that a replica applied an entry. Returns its effects if it has a batch and no replica applied
-    /// it before. The error describes how the entry conflicts with the reference log.
+    /// Records that a replica applied an entry. Returns the entry's effects if it has a batch of commands and
+    /// no replica applied it before. Fails if the entry conflicts with the reference log.
     pub(crate) fn on_applied(
         &mut self,
         now: u64,
@@ -176,7 +180,8 @@ impl ReferenceShard {
         let (mut outcomes, mut events) = (Vec::new(), Vec::new());
         if let Some(batch) = batch {
             self.state.apply(batch, &mut outcomes, &mut events);
-            // The reference copy has no payment tasks or journal. Discard their input so that it does not accumulate.
+            // A real node takes these to run payment tasks and write event files. The reference copy does
+            // neither, so discard them before they accumulate.
             drop((self.state.take_changed_tasks(), self.state.take_event_blocks()));
         }
         let entry =

@@ -1,5 +1,6 @@
-//! Derives from events when sold units go back on sale. Each unit of an order does so at most once: through a
-//! return, a full refund with restocking, or a failed capture.
+//! Works out from a shard's events when sold units go back on sale. A unit goes back on sale at most once:
+//! when it is returned, when its order is fully refunded with `restock` set, or when the capture of its
+//! payment fails.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,13 +9,13 @@ use engine::{Event, EventPayload, OrderId};
 
 #[derive(Debug, Default)]
 pub(super) struct RestockTracker {
-    /// The units of each order that are back on sale.
+    /// The number of units of each order that are back on sale.
     restocked_units: BTreeMap<OrderId, u32>,
     /// Orders that are restocked once they are fully refunded.
     restock_requested_orders: BTreeSet<OrderId>,
-    /// Orders for which a refund with restocking found the charge already fully refunded. These orders are
-    /// restocked too, except under state machine version 1. Events do not reveal the version, so either
-    /// result is accepted.
+    /// Orders whose refund had `restock` set but failed, because the charge was already fully refunded. State
+    /// machine version 1 does not restock such an order, but later versions do. Events do not reveal the
+    /// version, so the tracker accepts either result.
     restock_optional_orders: BTreeSet<OrderId>,
 }
 
@@ -38,8 +39,8 @@ impl RestockTracker {
             _ => return None,
         };
         let restocked = self.restocked_units.entry(order.id).or_default();
-        // Count at most the order's remaining units. If the shard frees more, its stock counts will differ
-        // from the expected counts, and the other checks report that.
+        // Count at most the order's units that are not restocked yet. If the shard restocks more, the
+        // simulation's stock checks report the difference.
         let units = units_max.min(order.quantity - *restocked);
         *restocked += units;
         Some((order, units))

@@ -1,4 +1,4 @@
-//! The history of one value along the log.
+//! Records how one value changes from one Raft log index to the next.
 
 /// Successive values, each with the log index at which it took effect.
 #[derive(Debug)]
@@ -22,7 +22,7 @@ impl<T: PartialEq> ValueHistory<T> {
         self.0.last().map(|(_, value)| value)
     }
 
-    /// Returns the index of the first value.
+    /// Returns the log index at which the first value took effect.
     pub(super) fn creation_index(&self) -> Option<u64> {
         self.0.first().map(|(index, _)| *index)
     }

@@ -1,4 +1,5 @@
-//! Identifies writes, so that acknowledgements can be matched with log entries.
+//! Identifies writes, so that each success response that a client received can be matched with a Raft log
+//! entry.
 
 use engine::command::Reserve;
 use engine::view::ReservationView;
@@ -16,7 +17,7 @@ pub(crate) enum WriteId {
     /// The start of a numbered payment attempt at the provider.
     PaymentStarted(ReservationId, u8),
     PaymentAbandoned(ReservationId, u8),
-    /// An edit, identified by the resulting total and deadline.
+    /// An edit of a reservation, identified by the resulting total price and expiry time.
     Edited(ReservationId, u64, UnixMillis),
     Refunded(RefundId),
     Returned(ReturnId),
@@ -56,7 +57,7 @@ impl WriteId {
         }
     }
 
-    /// Returns the write of a command that resulted in `view`.
+    /// Returns the write that `command` made, given the reservation `view` that it returned.
     fn from_reservation(command: &Command, view: &ReservationView) -> Option<WriteId> {
         let attempt = view.payment.as_ref().map_or(0, |payment| payment.attempt);
         match command {

@@ -1,5 +1,6 @@
-//! The clients of a finished sale. They archive its products. While the orders move to the archive, they read
-//! and refund orders and erase buyers.
+//! Simulated clients that run after a sale has ended. They archive the sale's products, which makes the
+//! shards move the orders from memory to archive files. Meanwhile, the clients read and refund orders and
+//! erase buyers' personal data.
 
 use std::rc::Rc;
 
@@ -58,10 +59,11 @@ pub(super) async fn read_orders(client: SimClient, sale: Rc<FinishedSale>) {
     }
 }
 
-/// Refunds, returns and syncs orders until the clients are stopped.
+/// Refunds orders, returns their units and has their payments read again from the payment provider, until the
+/// clients are stopped.
 pub(super) async fn change_orders(client: SimClient, sale: Rc<FinishedSale>) {
-    // Start above the idempotency keys that the sale used. The shards have forgotten those keys, but the
-    // history check would still treat a reused key as a retry.
+    // This counter is the idempotency key, so start above the keys that the sale used. The shards have
+    // forgotten those keys, but the simulation's checker would still treat a reused key as a retry.
     let mut round = 1_000_000;
     // A changed order stays in memory for another day, so let the first orders move to the archive before
     // changing any.
@@ -73,7 +75,8 @@ pub(super) async fn change_orders(client: SimClient, sale: Rc<FinishedSale>) {
     }
 }
 
-/// Erases buyers until the clients are stopped. A read or replay right afterwards must not show the buyer.
+/// Erases buyers until the clients are stopped. After each erasure, reads the order and sometimes requests a
+/// replay of past events. Neither may show the erased buyer.
 pub(super) async fn erase_buyers(client: SimClient, sale: Rc<FinishedSale>) {
     client.sleep_random_ms(1_000, 4_000).await;
     while client.may_start_work() {

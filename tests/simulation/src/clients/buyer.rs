@@ -1,4 +1,5 @@
-//! A buyer that reserves units and may edit the hold. It then pays, cancels, polls or abandons the hold.
+//! A simulated buyer that reserves units and may edit the reservation. The buyer then pays for, cancels,
+//! polls or abandons the reservation.
 
 use engine::command::{Cancel, Confirm, Purchase, Reserve};
 use engine::saga::PaymentParams;
@@ -51,7 +52,7 @@ impl Buyer {
         self.buy(product, number).await;
     }
 
-    /// Reserves units and settles the hold. `number` is the idempotency key.
+    /// Reserves units, then pays, cancels or gives up. The idempotency key is derived from `number`.
     pub(super) async fn buy(&self, product: &SimProduct, number: u64) {
         if let Some(view) = self.reserve(product, number).await {
             self.pay_cancel_or_abandon(product, &view).await;
@@ -152,7 +153,7 @@ impl Buyer {
         result
     }
 
-    /// Returns the payment flow, if `product` is paid through the provider.
+    /// Returns a payer for this buyer, if `product` is paid through the payment provider.
     fn payer(&self, product: &SimProduct) -> Option<Payer<'_>> {
         let provider = self.client.env.provider.as_ref().filter(|_| product.uses_provider())?;
         Some(Payer { client: &self.client, provider, buyer: &self.id, shard: product.shard })
@@ -165,7 +166,7 @@ impl Buyer {
         params: Option<&PaymentParams>,
     ) -> Command {
         let (millis, random) = (self.client.unix_millis(), self.client.rng.next_u64());
-        // Derived from the quantity, so that every retry has the same body.
+        // The metadata depends only on the quantity, so that every retry has the same body.
         let address = (quantity == 3).then(|| ("address".to_owned(), self.id.to_string()));
         let reserve = Reserve {
             reservation: ReservationId::new(product.shard, millis, random),

@@ -1,4 +1,4 @@
-//! Generates the products of a run.
+//! Generates the products for a simulation run.
 
 use std::cell::Cell;
 use std::ops::RangeInclusive;
@@ -25,15 +25,15 @@ impl SimProduct {
 #[derive(Debug)]
 pub(crate) struct SimCatalog {
     pub(crate) products: Vec<SimProduct>,
-    /// Whether the operator has created the products.
+    /// Whether the simulated operator has created the products in the cluster.
     pub(crate) is_created: Cell<bool>,
 }
 
 pub(super) const HOLD_SECONDS: RangeInclusive<u64> = 2..=12;
 
 impl SimCatalog {
-    /// Generates two to five products with a mix of scarce and ample stock. Most use the payment provider if
-    /// there is one.
+    /// Generates two to five products with a mix of scarce and ample stock. If `has_provider` is set, most of
+    /// them are paid through the payment provider.
     pub(crate) fn random(rng: &SimRng, shards: u16, has_provider: bool) -> SimCatalog {
         let count = rng.in_range(2..=5);
         let product = |number| random_product(&format!("thing{number}.a"), rng, shards, has_provider);

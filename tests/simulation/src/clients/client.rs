@@ -1,5 +1,5 @@
-//! A client that sends requests to random nodes and retries until it gets a definite result: a success or a
-//! refusal, as opposed to a failure or an unknown outcome.
+//! A simulated client that sends requests to random nodes. It retries until the result is definite, which
+//! means that a node executed or refused the request.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -32,10 +32,10 @@ use crate::timeline::RunTimeline;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of times that an operation is sent.
 const SENDS_MAX: u32 = 60;
-/// Number of orders that count as recent.
+/// Number of most recent orders that [`SimClient::choose_recent`] chooses from.
 const RECENT_ORDER_COUNT: usize = 4;
-/// Percentage of reservation requests that are sent to lane 0 although the buyer belongs to a different lane.
-/// A lane is one shard's share of a product's stock.
+/// Percentage of reservation requests that are deliberately sent to the wrong stock lane (one shard's share
+/// of a product's stock). They go to lane 0 instead of the buyer's own lane.
 const STALE_ROUTE_PERCENT: u64 = 15;
 
 /// State shared by all clients.
@@ -46,13 +46,13 @@ pub(crate) struct ClientEnv {
     pub(crate) checker: Rc<RefCell<InvariantChecker>>,
     pub(crate) timeline: Rc<RunTimeline>,
     pub(crate) catalog: SimCatalog,
-    /// Empty in the runs without queues, waitlists and draws.
+    /// Empty in runs without queues, waitlists and lottery draws.
     pub(crate) waiting_list_sales: Vec<Rc<WaitingListSale>>,
     /// Empty in the runs without lanes.
     pub(crate) lane_sales: Vec<Rc<LaneSale>>,
     pub(crate) layout: Rc<RefCell<ClusterLayout>>,
     pub(crate) shards: u16,
-    /// The name of the event receiver's cursor.
+    /// The name under which the cluster tracks event delivery to the simulated event receiver.
     pub(crate) consumer: ConsumerName,
     pub(crate) provider: Option<Rc<SimProvider>>,
     /// The orders that buyers have seen, oldest first.
@@ -75,7 +75,7 @@ impl SimClient {
         *self.rng.choose(&self.env.layout.borrow().nodes)
     }
 
-    /// Sends `op` once to a random node and records it in the history.
+    /// Sends `op` once to a random node, and records the request and its result in `env.history`.
     pub(super) async fn send(&self, shard: ShardId, op: &ShardOp) -> ClientResult {
         let node = self.choose_node();
         let record_id = self.env.history.record_invocation(shard, op);
@@ -93,9 +93,9 @@ impl SimClient {
         result
     }
 
-    /// Builds the request for `op`. Sometimes addresses a reservation request to lane 0, as a gateway does
-    /// when its cache lacks the product. The node's router must then forward the request to `shard`, which
-    /// also changes the reservation and order ids back to their original values.
+    /// Builds the request for `op`. Sometimes misdirects a reservation request to the shard of lane 0, as a
+    /// gateway does when it has not cached the product. Ids contain their shard, so they are rewritten too.
+    /// The node must then forward the request to `shard` and restore the reservation and order ids.
     fn build_request(&self, shard: ShardId, mut op: ShardOp) -> ClientRequest {
         let reserve = match &mut op {
             ShardOp::Command(Command::Reserve(reserve), _) => reserve,
@@ -160,7 +160,8 @@ impl SimClient {
         self.send_with_retry(shard, || ShardOp::Command(command.clone(), scope.clone())).await
     }
 
-    /// Erases a buyer, with retries like [`SimClient::send_with_retry`]. The history gets a record per shard.
+    /// Erases a buyer's personal data, retrying like [`SimClient::send_with_retry`]. Each try is recorded in
+    /// `env.history` once per shard.
     pub(super) async fn erase_buyer(&self, buyer: &BuyerId) -> Option<CommandResult> {
         let (history, op) = (&self.env.history, ShardOp::Command(Command::EraseBuyer(buyer.clone()), None));
         for _ in 0..SENDS_MAX {
@@ -183,7 +184,7 @@ impl SimClient {
         self.env.link.send(self.choose_node(), body, REQUEST_TIMEOUT, || ()).await;
     }
 
-    /// Sends a provider's webhook once to a random node. Returns whether the node acknowledged it.
+    /// Sends a payment provider's webhook once to a random node. Returns whether the node acknowledged it.
     pub(super) async fn send_webhook(&self, event: &VerifiedEvent) -> bool {
         let (node, body) = (self.choose_node(), ClientRequest::Webhook(event.clone()));
         matches!(self.env.link.send(node, body, REQUEST_TIMEOUT, || ()).await, ClientResult::Definite(_))

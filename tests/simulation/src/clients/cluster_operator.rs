@@ -1,5 +1,5 @@
-//! An operator that adds, removes and replaces nodes and changes the replica count. Most changes are undone
-//! by the following change, so shards move away from a node and back to it.
+//! A simulated operator that adds, removes and replaces nodes and changes the replica count. Most changes are
+//! undone by the following change, so shards move away from a node and back to it.
 
 use std::cell::RefMut;
 use std::collections::BTreeMap;
@@ -12,8 +12,8 @@ use super::client::SimClient;
 use crate::cluster_layout::{ClusterLayout, MachineRequest};
 use crate::network::peer_address;
 
-/// Percentage of removals and replacements in which the old node first fails permanently, if the cluster can
-/// tolerate that.
+/// The chance that a node fails permanently just before it is removed or replaced. It applies only if the
+/// cluster can tolerate the failure.
 const NODE_LOSS_PERCENT: u64 = 40;
 
 #[derive(Clone, Copy, Debug)]
@@ -37,9 +37,9 @@ struct ClusterOperator {
     may_reduce_redundancy: bool,
 }
 
-/// Changes the cluster until the clients are stopped, then finishes the change in progress. If
-/// `may_reduce_redundancy` is false, the operator never makes a node fail permanently and never reduces the
-/// shards to one replica.
+/// Keeps changing the cluster until the simulation stops its clients, then finishes the change in progress.
+/// If `may_reduce_redundancy` is false, the operator never makes a node fail permanently and never reduces
+/// the shards to one replica.
 pub(super) async fn run(client: SimClient, may_reduce_redundancy: bool) {
     use ChangeScenario::{AddAndRemove, AddAndRemoveGateway, CancelAddition, ChangeReplicaCount, Replace};
     let operator = ClusterOperator { client, may_reduce_redundancy };
@@ -173,7 +173,8 @@ impl ClusterOperator {
     fn start_leaving(&self, node: u64) {
         let (env, mut layout) = (&self.client.env, self.layout());
         layout.leaving_nodes.insert(node);
-        // Bootstrapping a shard and activating the newest state machine version (rules) both need every node.
+        // Bootstrapping a shard and upgrading its state machine both need every node, so no node may fail
+        // permanently until all shards run the newest version.
         let is_active = env
             .checker
             .borrow()
@@ -192,8 +193,8 @@ impl ClusterOperator {
     async fn finish_leaving(&self, node: u64) {
         self.layout().remove(node);
         self.check_placement();
-        // Leave the removed node running for a while, so that it can exit by itself or disturb the remaining
-        // nodes.
+        // Leave the removed node running for a while. This tests that it can exit by itself, and that it does
+        // not disturb the remaining nodes.
         self.client.sleep_random_ms(0, 1_000).await;
         self.layout().machine_requests.push(MachineRequest::Stop(node));
     }
@@ -215,7 +216,7 @@ impl ClusterOperator {
         timeline.log(format_args!("completed {request:?}"));
     }
 
-    /// Sends `request` once. If it is accepted, returns whether it is done.
+    /// Sends `request` once. Returns whether the change is done, or `None` if the request failed.
     async fn send(&self, request: &MembershipRequest) -> Option<bool> {
         let (request, timeline) = (request.clone(), Rc::clone(&self.client.env.timeline));
         let call = self.client.call_random_node(move |node, _| async move {

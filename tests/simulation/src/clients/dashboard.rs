@@ -1,4 +1,5 @@
-//! Changes payments directly at the provider, as the shop does in the dashboard and as a buyer's bank does.
+//! A simulated client that changes payments directly at the payment provider. It acts as a merchant who uses
+//! the provider's dashboard, and as a buyer's bank that opens disputes.
 
 use std::rc::Rc;
 
@@ -12,7 +13,7 @@ use crate::rng::SimRng;
 /// The path and form-encoded body of a request to the provider.
 type ProviderRequest = (String, String);
 
-/// Runs until the clients are stopped.
+/// Makes random changes to payments until the simulation stops its clients.
 pub(super) async fn run(client: SimClient, provider: Rc<SimProvider>) {
     while client.may_start_work() {
         client.sleep_random_ms(50, 400).await;
@@ -66,7 +67,8 @@ fn refund_or_dispute(client: &SimClient, intents: &[AuditedIntent]) -> Option<Pr
             let amount = random_part_of(rng, intent.captured - intent.refunded);
             Some(("/v1/refunds".to_owned(), format!("payment_intent={}&amount={amount}", intent.id)))
         }
-        // A charge without an order must be refunded, which a dispute would prevent.
+        // Dispute only payments that have an order. The cluster must refund any other payment, and a dispute
+        // would prevent the refund.
         5..=6 if has_order(client, intent) => {
             let path = format!("/_simulator/payment_intents/{}/dispute", intent.id);
             Some((path, format!("inquiry={}", rng.percent_chance(30))))

@@ -1,4 +1,5 @@
-//! Edits a hold's quantity, charges and deadline, as the shop or as the buyer.
+//! A simulated client's random edits of a held reservation. The merchant or the buyer changes the quantity.
+//! The merchant can also change the expiry time and the extra charges, such as shipping.
 
 use engine::view::ReservationView;
 use engine::{
@@ -50,7 +51,7 @@ fn random_edit(rng: &SimRng, hold: &ReservationView) -> EditReservation {
     }
 }
 
-/// Returns charges that sometimes make the total too small or negative.
+/// Returns random extra charges. The discount can push the total below the provider's minimum or below zero.
 fn random_charges(rng: &SimRng) -> Vec<ChargeLine> {
     let lines = [(ChargeKind::Shipping, 495), (ChargeKind::Tax, 19), (ChargeKind::Discount, -160)];
     lines

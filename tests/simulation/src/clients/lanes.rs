@@ -1,9 +1,9 @@
-//! The clients of a product whose stock is split into lanes, one per shard. They call the nodes as the
-//! gateway does.
+//! Simulated buyers and operators of a product whose stock is split into lanes, each on a different shard.
+//! They call the nodes in the same way as the HTTP gateway does.
 //!
-//! Each buyer reserves from one fixed lane, the home lane. Operators edit the product in lane 0. The
-//! product's coordinator, a task on the leader of lane 0's shard, copies edits to the other lanes and moves
-//! units between lanes.
+//! Each buyer always reserves from the same lane, its home lane. Operators edit the product in lane 0. A
+//! background task on the leader of lane 0's shard, the coordinator, copies edits to the other lanes and
+//! moves units between lanes.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -20,10 +20,10 @@ use super::operator::operator_scope;
 use crate::rng::SimRng;
 
 pub(super) const BUYERS_PER_SALE: u64 = 8;
-/// Maximum attempts of a stock reduction, as in the gateway. Each attempt first gathers the units in lane 0,
-/// but buyers may take them before they are removed.
+/// Maximum attempts to reduce a product's stock. The HTTP gateway has the same limit. Each attempt first
+/// moves the units to lane 0, and fails if buyers reserve them before they are removed.
 const GATHER_ATTEMPTS_MAX: u32 = 8;
-/// The number of units that [`sell_remainder`] reserves. Every product's per-buyer limit allows this many.
+/// The most units that [`sell_remainder`] reserves. Every product's per-buyer limit allows this many.
 const REMAINDER_UNITS: u32 = 2;
 
 pub(crate) struct LaneSale {
@@ -39,8 +39,8 @@ impl LaneSale {
     pub(crate) fn random(rng: &SimRng, shards: u16, has_provider: bool) -> Vec<Rc<LaneSale>> {
         let stocks = [1..=8, 10..=60].into_iter().take(if rng.percent_chance(40) { 2 } else { 1 });
         let sales = stocks.enumerate().map(|(number, stock)| {
-            // A provider payment holds its units for a long time, so most of these products do not use the
-            // provider.
+            // A payment through the payment provider keeps its units reserved for a long time, so most of
+            // these products do not use the provider.
             let has_provider = has_provider && rng.percent_chance(50);
             let mut product = random_product(&format!("split{number}.a"), rng, shards, has_provider);
             let terms = &mut product.put_command.terms;
@@ -50,7 +50,7 @@ impl LaneSale {
         sales.collect()
     }
 
-    /// Returns a buyer, and the product with the shard of that buyer's home lane.
+    /// Returns a buyer, and a copy of the product whose `shard` is the shard of that buyer's home lane.
     fn buyer_with_home_lane(&self, client: SimClient, name: &str) -> (Buyer, SimProduct) {
         let SimProduct { id: product, put_command, .. } = &self.product;
         let id: BuyerId = format!("{}-{name}", product.group()).parse().expect("valid buyer id");
@@ -85,12 +85,12 @@ pub(super) async fn run_buyer(client: SimClient, sale: Rc<LaneSale>, number: u64
 /// Creates the product, then restocks, reduces, edits and pauses it until the clients are stopped.
 pub(super) async fn run_operator(client: SimClient, sale: Rc<LaneSale>) {
     let (product, rng, mut round) = (&sale.product, &client.rng, 0);
-    // The cluster refuses lanes until its rolling upgrade is complete.
+    // Retry, because the cluster refuses products with lanes while a rolling upgrade is in progress.
     while client.may_start_work() && !sale.is_created.get() {
         round += 1;
         sale.is_created.set(save_product(&client, product, round, false).await);
-        // This operator does not call `sync_lanes`, as if its node had crashed. The coordinator creates the
-        // lanes.
+        // Skip `sync_lanes`, which would create the other lanes, as if the node had crashed at this point.
+        // The coordinator must then create them.
         client.sleep_random_ms(200, 600).await;
     }
     while client.may_start_work() {
@@ -102,7 +102,7 @@ pub(super) async fn run_operator(client: SimClient, sale: Rc<LaneSale>) {
                 if choice == 4 {
                     edit_and_sync_product(&client, product, round, true).await;
                 }
-                // The product must not stay paused, however long its shard is down.
+                // Retry until the product is unpaused, however long its shard is down.
                 while !edit_and_sync_product(&client, product, round + 1, false).await {}
             }
         }
@@ -174,7 +174,7 @@ async fn edit_and_sync_product(
     true
 }
 
-/// Adds units to lane 0, or gathers units there and removes them.
+/// Adds `delta` units to lane 0. If `delta` is negative, moves that many units to lane 0 and removes them.
 async fn adjust_stock(client: &SimClient, product: &SimProduct, delta: i64, number: u64) {
     let make_op = || {
         let id = AdjustmentId::new(product.shard, client.unix_millis(), client.rng.next_u64());

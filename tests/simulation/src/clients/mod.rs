@@ -1,5 +1,5 @@
-//! Simulated clients: buyers, operators, support staff, a user of the provider's dashboard, and the sender
-//! of the provider's webhooks.
+//! Simulated clients: buyers, operators, support staff, a user of the payment provider's dashboard, and the
+//! sender of the provider's webhooks.
 
 mod after_sale;
 mod buyer;
@@ -40,8 +40,7 @@ pub(crate) struct ClientDriver {
 }
 
 impl ClientDriver {
-    /// Spawns the clients, with `buyers` buyers. The buyers start after the operator has created the
-    /// products.
+    /// Spawns the clients. The buyers start after the operator has created the products.
     pub(crate) fn new(env: ClientEnv, buyers: u64, rng: SimRng) -> ClientDriver {
         let mut driver = ClientDriver {
             runtime: SteppedRuntime::new(),
@@ -84,14 +83,16 @@ impl ClientDriver {
         self.spawn("cluster operator", |client| cluster_operator::run(client, may_reduce_redundancy));
     }
 
-    /// Spawns the clients that take the remaining units of each product with lanes (stock split over shards).
+    /// For each product whose stock is split over several shards (lanes), spawns a client that takes the
+    /// remaining units.
     pub(crate) fn sell_remainders(&self) {
         for sale in &self.env.lane_sales {
             self.spawn("remainder", |client| lanes::sell_remainder(client, Rc::clone(sale)));
         }
     }
 
-    /// Spawns the clients of a finished sale. The earlier clients must have finished.
+    /// Spawns the clients that act after a sale has ended: they archive products, read and change orders, and
+    /// erase buyers' data. The earlier clients must have finished.
     pub(crate) fn start_after_sale(&self, sale: FinishedSale) {
         let sale = Rc::new(sale);
         self.env.may_start_work.set(true);
@@ -124,8 +125,8 @@ impl ClientDriver {
         self.runtime.step();
     }
 
-    /// Queries every shard through every node until it responds. Returns a counter of the probes still
-    /// pending.
+    /// Starts one probe for each node and shard. A probe queries the shard through the node until the shard
+    /// responds. Returns a counter of the probes that are still pending.
     pub(crate) fn start_probes(&self, shards: u16) -> Rc<Cell<usize>> {
         let pending = Rc::new(Cell::new(0));
         for &node in &self.env.layout.borrow().nodes {

@@ -1,4 +1,5 @@
-//! An operator that creates the products, then periodically adjusts stock, edits the catalog and replays events.
+//! A simulated shop operator. It creates the products, then periodically adjusts stock, edits the products
+//! and requests event replays.
 
 use engine::command::{
     AdjustStock, ChangeGroup, ChangeStatus, ChangeStock, GroupChange, SaveProduct, StatusChange, StockChange,
@@ -34,7 +35,7 @@ pub(super) async fn run(client: SimClient) {
     }
 }
 
-/// Replays events now and then, until the clients are stopped.
+/// Occasionally asks the cluster to deliver past events again, until the clients are stopped.
 pub(super) async fn replay_events(client: SimClient) {
     while client.may_start_work() {
         client.sleep_random_ms(200, 1_000).await;
@@ -49,7 +50,8 @@ pub(super) async fn replay_events(client: SimClient) {
     }
 }
 
-/// Reads a product, then changes it with one of the commands added in version 2 of the state machine.
+/// Reads a random product, then edits its stock, pause state or details. The commands need version 2 of the
+/// shard's state machine.
 async fn edit_catalog(client: &SimClient, number: u64) {
     let (rng, target) = (&client.rng, client.rng.choose(&client.env.catalog.products));
     let product = || target.id.clone();
@@ -97,7 +99,7 @@ async fn edit_catalog(client: &SimClient, number: u64) {
         let scope = operator_scope("catalog".to_owned(), format!("{number}-{step}"));
         let make_op = || {
             let mut command = command.clone();
-            // The gateway generates a new id for each retry.
+            // Use a new adjustment id for each retry, as the real HTTP gateway does.
             if let Command::ChangeStock(change) = &mut command {
                 change.id = AdjustmentId::new(target.shard, client.unix_millis(), rng.next_u64());
             }

@@ -1,4 +1,4 @@
-//! Pays through the provider, trying one card after another.
+//! A simulated buyer who pays through the payment provider, trying one card after another.
 
 use engine::command::{AbandonPayment, Cancel, Pay};
 use engine::saga::PaymentParams;
@@ -26,8 +26,8 @@ const CARDS: [(&str, u64); 7] = [
 ];
 /// The cards whose charges cannot be refunded.
 const UNREFUNDABLE_CARDS: [&str; 2] = ["pm_card_refundFail", "pm_card_createDispute"];
-/// Cards to try per reservation: one more than the engine's `PAYMENT_ATTEMPTS_MAX`, so that the limit is
-/// tested. Failed provider requests do not count towards that limit.
+/// Maximum cards to try per reservation. It is one more than the engine's `PAYMENT_ATTEMPTS_MAX`, so that
+/// buyers reach that limit. The engine does not count an attempt whose request to the provider failed.
 const CARDS_MAX: u64 = 4;
 /// Maximum number of polls for a payment's outcome.
 const POLLS_MAX: u32 = 30;
@@ -89,8 +89,8 @@ impl Payer<'_> {
                 return;
             }
             if self.client.rng.percent_chance(30) {
-                // After the edit, the next attempt must charge the new total. A retry of the previous attempt
-                // must still show the old total.
+                // Change the reservation's total, then resend the declined request. Its response must still
+                // show the old total, while the next attempt must charge the new total.
                 editor::edit_hold(self.client, hold).await;
                 submit().await;
             }
@@ -146,7 +146,7 @@ impl Payer<'_> {
             return self.authenticate(reservation, attempt, action).await;
         }
         if rng.percent_chance(50) {
-            // The provider may then hold an authorization that the cluster has to cancel.
+            // Authenticate before abandoning, so that the cluster may have an authorization to cancel.
             self.authenticate(reservation, attempt, action).await;
         }
         let abandon = AbandonPayment { reservation, buyer: Some(self.buyer.clone()) };
@@ -159,8 +159,8 @@ impl Payer<'_> {
         matches!(result, Some(CommandResult::Done { .. }))
     }
 
-    /// Answers the challenge, sometimes around the payment's deadline. Returns whether the provider
-    /// responded.
+    /// Answers the challenge, sometimes after a delay that may pass the payment's deadline. Returns whether
+    /// the provider responded.
     async fn authenticate(&self, reservation: ReservationId, attempt: u8, action: &NextAction) -> bool {
         let action: serde_json::Value = serde_json::from_str(action).expect("the provider's action is JSON");
         let Some(url) = action["redirect_to_url"]["url"].as_str() else { return true };

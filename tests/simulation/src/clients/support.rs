@@ -1,4 +1,5 @@
-//! The shop's support staff, who refund orders, accept returns and request syncs with the provider.
+//! Simulates a merchant's support staff. They refund orders, accept returned units, and ask for an order's
+//! payment to be read again from the payment provider.
 
 use engine::command::{Refund, ReturnUnits};
 use engine::{Command, OrderId, RefundId, ReturnId};
@@ -8,7 +9,7 @@ use super::catalog::unit_price;
 use super::client::SimClient;
 use super::operator::operator_scope;
 
-/// Runs until the clients are stopped.
+/// Changes random recent orders until the simulation stops its clients.
 pub(super) async fn run(client: SimClient) {
     let mut round = 0;
     while client.may_start_work() {
@@ -19,8 +20,8 @@ pub(super) async fn run(client: SimClient) {
     }
 }
 
-/// Sends a return, a refund and a sync with the provider, each with some probability. `round` is their
-/// idempotency key.
+/// Sends up to three commands for `order`, each with some probability: return units, refund, and read the
+/// payment again from the provider. The return and the refund use `round` as their idempotency key.
 pub(super) async fn change_order(client: &SimClient, order: OrderId, round: u64) {
     if client.rng.percent_chance(35) {
         return_units(client, order, round).await;
@@ -33,7 +34,7 @@ pub(super) async fn change_order(client: &SimClient, order: OrderId, round: u64)
     }
 }
 
-/// Refunds a fixed amount, or whatever is left.
+/// Refunds either a random amount or all that has not been refunded yet.
 async fn refund(client: &SimClient, order: OrderId, round: u64) {
     let amount = client.rng.percent_chance(50).then(|| client.rng.in_range(1..=unit_price().amount));
     let restock = client.rng.percent_chance(if amount.is_some() { 10 } else { 70 });
@@ -53,7 +54,8 @@ async fn return_units(client: &SimClient, order: OrderId, round: u64) {
     .await;
 }
 
-/// Sends a command with an idempotency key, and sometimes replays it after the order may have changed.
+/// Sends a command with an idempotency key. Sometimes sends it again after a delay, during which the order
+/// may change.
 async fn submit(
     client: &SimClient,
     order: OrderId,

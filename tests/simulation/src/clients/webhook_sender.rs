@@ -1,5 +1,5 @@
-//! Delivers the provider's webhook events to random nodes until one accepts them. Events may be delayed,
-//! duplicated or lost.
+//! Sends each webhook event of the simulated payment provider to random nodes until one node accepts it.
+//! Events may be delayed, duplicated or lost.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ const DELAY_RANGE_MS: (u64, u64) = (0, 5_000);
 /// Percentage of events that are delivered twice.
 const DUPLICATE_PERCENT: u64 = 20;
 
-/// Turns changes in the provider's ledger into webhook events.
+/// Turns changes in the provider's ledger (its payment intents, refunds and disputes) into webhook events.
 pub(crate) struct WebhookSender {
     client: SimClient,
     provider: Rc<SimProvider>,
@@ -66,7 +66,8 @@ impl WebhookSender {
             self.event_count.set(self.event_count.get() + 1);
             self.send_event(&VerifiedEvent {
                 id: format!("evt_{}", self.event_count.get()).parse().expect("valid event id"),
-                // A signing secret that several accounts share does not identify the account.
+                // Half of the events name no account. In production, the account is unknown when several
+                // accounts share a webhook signing secret.
                 account: account.parse().ok().filter(|_| self.client.rng.percent_chance(50)),
                 intent: intent.id.parse().ok(),
                 refund: None,

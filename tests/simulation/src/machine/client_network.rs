@@ -23,7 +23,7 @@ use crate::rng::SimRng;
 /// The result of a request, as the client sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ClientResult {
-    /// The node returned a definite result: a success or a refusal.
+    /// The node returned a success or a refusal, so the outcome is known.
     Definite(CommandResult),
     /// The node reported that the request was not executed or that its outcome is unknown.
     Failed(SubmitError),
@@ -36,11 +36,12 @@ pub(crate) enum ClientResult {
 /// What a client asks a node to do.
 pub(crate) enum ClientRequest {
     Op(ShardId, ShardOp),
-    /// A webhook from the payment provider. A definite result acknowledges it.
+    /// A webhook from the payment provider. The node acknowledges it with [`ClientResult::Definite`].
     Webhook(VerifiedEvent),
     Erase(BuyerId),
     Replay(ConsumerName, ReplayStart),
-    /// Any other method of the node. Like an HTTP handler, it is cancelled when the client stops waiting.
+    /// Calls any other method of the node. Like an HTTP handler, the call is cancelled when the client stops
+    /// waiting.
     Call(NodeCall),
 }
 
@@ -154,7 +155,8 @@ pub(crate) struct ClientLink(pub(crate) Rc<ClientNetwork>);
 impl ClientLink {
     /// Sends `body` to `node`, which has `request_timeout` to process it.
     ///
-    /// Calls `on_arrival` when the request reaches the node's machine. A paused node reads it later.
+    /// Calls `on_arrival` when the request reaches the node's machine, even if the node is paused and reads
+    /// the request later.
     pub(crate) async fn send(
         &self,
         node: u64,

@@ -1,5 +1,5 @@
-//! Implements the simulation hooks of a node's process: clocks, blocking work, and callbacks for the
-//! invariant checker.
+//! The simulated environment of a node's process. It provides clocks and delays for blocking work, and
+//! reports what the node does to the invariant checker.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -19,7 +19,7 @@ use crate::clock::SimClock;
 use crate::fault_stats::FaultHandle;
 use crate::rng::SimRng;
 
-/// A machine's sync latency and wall-clock offset, which outlive its processes.
+/// A machine's disk sync latency and wall-clock offset. Both persist when its process restarts.
 #[derive(Debug)]
 pub(crate) struct MachineTiming {
     /// Minimum and maximum duration of a log write and its sync, in milliseconds.
@@ -79,7 +79,8 @@ impl MachineTiming {
 /// accident.
 const UPTIME_STEP_MS: u64 = 3_600_000;
 
-/// If set, the next leader that commits a joint membership crashes before it can send the final membership.
+/// While this cell holds a fault, the next leader that commits a Raft joint membership crashes before it can
+/// send the final membership.
 pub(crate) type JointConsensusCrashTrigger = Rc<Cell<Option<FaultHandle>>>;
 
 /// The simulated host of one process.

@@ -1,8 +1,9 @@
-//! Tracks whether a process has crashed. Code that still runs after a crash cannot affect the disk or other
-//! machines.
+//! Tracks whether a simulated process has crashed. Its tasks may keep running after the crash, but they can
+//! no longer affect the disk or other machines.
 //!
-//! Seen from outside, all crashes between the same two effects are equivalent. Crashing just before the nth
-//! effect (a disk operation, network segment or response) therefore covers every possible crash.
+//! A process is observable only through its effects: disk operations, network segments and responses. Crashes
+//! anywhere between two consecutive effects look the same, so the simulation only needs to crash a process
+//! just before an effect.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,7 +21,7 @@ pub(crate) enum CrashPoint {
     Network,
 }
 
-/// The liveness of one process.
+/// Whether one simulated process is still alive, and what ended it otherwise.
 pub(crate) struct ProcessLiveness {
     disk: SimDisk,
     /// Number of messages and responses that the process may send before it crashes.

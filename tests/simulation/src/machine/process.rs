@@ -1,4 +1,5 @@
-//! A simulated process: a real node in a runtime that advances only when stepped.
+//! A simulated server process. It runs a real node in a runtime that advances only when the simulation steps
+//! it.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::future::Future;
@@ -24,7 +25,7 @@ use crate::provider::SimProvider;
 use crate::receiver::SimReceiver;
 use crate::stepped_runtime::SteppedRuntime;
 
-/// A node with its payment worker and the tasks that the server runs for it.
+/// A node, its payment worker and its background tasks.
 pub(crate) struct SimProcess {
     runtime: SteppedRuntime,
     host: Rc<SimHost>,
@@ -95,7 +96,7 @@ impl SimProcess {
         }
     }
 
-    /// Returns a handler for fatal log errors that terminates the process.
+    /// Returns a hook that terminates the simulated process after a fatal error in the Raft log.
     pub(crate) fn on_fatal(liveness: &Arc<ProcessLiveness>) -> FatalErrorHook {
         let liveness = Arc::clone(liveness);
         FatalErrorHook::new(move |error| liveness.terminate(&format!("fatal log error: {error}")))
@@ -117,12 +118,12 @@ impl SimProcess {
         self.state.borrow().clone()
     }
 
-    /// Returns why the node must leave the cluster, once it has learned that.
+    /// Returns why the node was evicted from the cluster, or `None` if the node knows of no eviction.
     pub(crate) fn eviction_reason(&self) -> Option<&String> {
         self.eviction_reason.get()
     }
 
-    /// Returns the node's client for the payment provider, if it is running.
+    /// Returns the node's client for the payment provider, if the payment worker is running.
     pub(crate) fn provider(&self) -> Option<Arc<Provider>> {
         self.payment_worker.borrow().as_ref().map(|worker| Arc::clone(&worker.provider_handle.provider))
     }
@@ -169,12 +170,13 @@ impl SimProcess {
         true
     }
 
-    /// Drops the process's tasks. The process must already be terminated, so that destructors have no
-    /// external effect.
+    /// Drops the process's tasks. The process must already be marked as terminated in its `ProcessLiveness`,
+    /// so that destructors have no external effect.
     pub(crate) fn destroy(self) {
         let SimProcess { runtime, host, state, payment_worker, services_task, .. } = self;
         let _host_guard = node::simulation::enter_host(host);
-        // The handle would keep the task's memory beyond the runtime's shutdown.
+        // Drop the join handle first. Otherwise it would keep the task's memory allocated after the runtime
+        // shuts down.
         drop(services_task);
         runtime.shutdown();
         drop((state, payment_worker));

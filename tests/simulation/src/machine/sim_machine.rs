@@ -20,8 +20,8 @@ use crate::network::{Dialer, SimNetwork};
 use crate::provider::SimProvider;
 use crate::receiver::SimReceiver;
 
-/// Number of draw (lottery) entries that one Raft command decides. It is low so that even a small draw takes
-/// several commands and a fault can interrupt it.
+/// Number of lottery entries whose result (won or lost) one Raft command decides. It is low so that even a
+/// small lottery takes several commands and a fault can interrupt it.
 const DRAW_ENTRIES_PER_COMMAND: usize = 2;
 
 /// How a process crashes.
@@ -29,7 +29,7 @@ const DRAW_ENTRIES_PER_COMMAND: usize = 2;
 pub(crate) enum CrashKind {
     /// `kill -9`: the machine stays up, so unsynced writes survive.
     Kill,
-    /// Power loss: the seed decides what happens to unsynced writes.
+    /// Power loss. The value is a random seed that decides what happens to unsynced writes.
     PowerLoss(u64),
 }
 
@@ -41,7 +41,7 @@ pub(crate) struct SimMachine {
     env: MachineEnv,
     process: Option<SimProcess>,
     liveness: Arc<ProcessLiveness>,
-    /// End of the current pause, and the fault that caused it.
+    /// The time at which the current pause ends, in milliseconds.
     paused_until: u64,
     pause_fault: Option<FaultHandle>,
     paused_ms: u64,

@@ -14,7 +14,8 @@ pub(super) struct SimConnection {
 #[derive(Clone, Copy, Debug)]
 enum ConnectionState {
     Open,
-    /// Data from one side is held back until `until`, when the connection resets for that side.
+    /// Data from `reset.first_node` is held back until the time `until`. Then the connection resets for that
+    /// node.
     Stalled {
         until: u64,
         reset: OneSidedReset,
@@ -32,7 +33,7 @@ pub(super) struct OneSidedReset {
     pub(super) first_node: u64,
     /// Delay until that node's in-flight data reaches its peer, in milliseconds.
     pub(super) delivery_delay_ms: u64,
-    /// Further delay until the peer sees the reset.
+    /// Delay between the arrival of that data and the moment when the peer sees the reset.
     pub(super) notice_delay_ms: u64,
 }
 

@@ -24,7 +24,7 @@ pub(crate) fn peer_address(node: u64) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::new(10, 0, 0, last_octet), PEER_PORT))
 }
 
-/// The peer transport of one process.
+/// Opens simulated connections from one node's process to other nodes.
 #[derive(Clone)]
 pub(crate) struct Dialer {
     node: u64,
@@ -57,7 +57,7 @@ impl Dialer {
 
     async fn connect(&self, to: u64) -> io::Result<SplitStream> {
         if self.network.is_cut(self.node, to) {
-            // A partition drops the handshake. The caller's deadline ends the wait.
+            // A network partition drops the handshake, so wait until the caller times out.
             pending::<()>().await;
         }
         tokio::time::sleep(Duration::from_millis(2)).await;
@@ -99,7 +99,7 @@ impl Transport for Dialer {
     }
 }
 
-/// The peer listener of one process.
+/// Accepts simulated connections from other nodes.
 pub(crate) struct SimListener {
     node: u64,
     connections: UnboundedReceiver<(SplitStream, SocketAddr)>,
@@ -147,7 +147,8 @@ impl AsyncWrite for PipeWriter {
 }
 
 impl PipeWriter {
-    /// Closes the pipe. Does nothing for a crashed process, whose peer sees a reset or silence instead.
+    /// Closes the pipe, unless the process has crashed. After a crash, the other end must see a connection
+    /// reset or silence instead of a clean close.
     fn close(&self) {
         if self.liveness.is_alive() {
             self.pipe.close_write();

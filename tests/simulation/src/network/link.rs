@@ -13,7 +13,7 @@ pub(crate) struct LinkConditions {
     /// Minimum and maximum latency in milliseconds.
     pub(crate) latency_range_ms: (u64, u64),
     pub(crate) delay_fault: Option<FaultHandle>,
-    /// Percentage of segments that are lost and arrive only after retransmission.
+    /// Percentage of TCP segments that are lost and arrive only after retransmission.
     pub(crate) loss_percent: u64,
     pub(crate) loss_fault: Option<FaultHandle>,
 }
@@ -45,7 +45,8 @@ impl Links {
         self.conditions(from, to).partition_fault.is_some()
     }
 
-    /// Records that a cut blocked traffic, which makes the fault effective.
+    /// Records that the link's partition blocked traffic, so that the statistics count the fault as
+    /// effective.
     pub(crate) fn record_blocked(&self, from: u64, to: u64) {
         mark_effective(self.conditions(from, to).partition_fault.as_ref());
     }
@@ -54,7 +55,6 @@ impl Links {
         update(self.0.entry((from, to)).or_insert(HEALTHY_LINK));
     }
 
-    /// Restores all links to health.
     pub(crate) fn clear(&mut self) {
         self.0.clear();
     }

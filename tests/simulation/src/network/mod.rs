@@ -1,5 +1,5 @@
-//! The network between nodes: TCP-like connections over links with injected delay, loss, partitions and
-//! resets.
+//! Simulates the network between nodes: TCP-like connections over links with injected delay, loss, partitions
+//! and resets.
 
 mod connection;
 mod dial;

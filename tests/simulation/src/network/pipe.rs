@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, ReadBuf};
 /// Maximum number of unread bytes before the writer blocks.
 const WINDOW_BYTES: usize = 1 << 20;
 
-/// One direction of a connection.
+/// A byte stream from node `from` to node `to`.
 #[derive(Debug)]
 pub(crate) struct Pipe {
     pub(crate) from: u64,
@@ -30,8 +30,8 @@ struct PipeState {
     is_write_closed: bool,
     /// The reader was dropped.
     is_read_closed: bool,
-    /// Which sides have seen a reset. Data in flight is lost, or arrives late at a reader that has not seen
-    /// it yet.
+    /// When the pipe is reset, the data in flight is lost. If only the writer sees the reset, that data still
+    /// reaches the reader, but late.
     reset: ResetStatus,
     read_waker: Option<Waker>,
     write_waker: Option<Waker>,

@@ -1,4 +1,4 @@
-//! Owns all connections between nodes and delivers their data.
+//! The simulated network, which owns all connections between nodes and delivers their data.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -13,8 +13,9 @@ use super::link::{LinkConditions, Links};
 use super::pipe::Pipe;
 use crate::rng::SimRng;
 
-/// Ranges in milliseconds for a one-sided reset: how long the first side's data is held back, how late it
-/// then arrives, and how much later the other side sees the reset.
+/// Delays in milliseconds for a reset that one side of a connection sees first. In order: how long that
+/// side's data is held back, how late the data then arrives, and how much later the other side sees the
+/// reset.
 const STALL_MS: RangeInclusive<u64> = 0..=400;
 const DELIVERY_DELAY_MS: RangeInclusive<u64> = 0..=1_500;
 const NOTICE_DELAY_MS: RangeInclusive<u64> = 20..=1_000;
@@ -35,7 +36,7 @@ struct NetworkState {
     connections: Vec<SimConnection>,
 }
 
-/// Data delivered through one pipe in one step.
+/// Data delivered in one direction of one connection by one call to [`SimNetwork::advance`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SegmentDelivery {
     pub(crate) from: u64,
@@ -87,7 +88,7 @@ impl SimNetwork {
         delivered.filter(|delivered| delivered.bytes > 0).collect()
     }
 
-    /// Returns the arrival time of a segment that is sent now.
+    /// Returns the arrival time of data that is sent now.
     pub(super) fn arrival_time(&self, from: u64, to: u64) -> u64 {
         let inner = self.lock_state();
         inner.now + inner.links.random_delay_ms(from, to, &inner.rng)
@@ -111,8 +112,8 @@ impl SimNetwork {
 
     /// Breaks all connections of `node` and returns whether there were any.
     ///
-    /// About half reset for one side first. That side's recent data then reaches the peer late, interleaved
-    /// with or after the data of a newer connection.
+    /// For about half of the connections, one side sees the reset first. That side's recent data then reaches
+    /// the peer late, interleaved with or after the data of a newer connection.
     pub(crate) fn break_connections(&self, node: u64) -> bool {
         let mut inner = self.lock_state();
         let NetworkState { now, rng, connections, .. } = &mut *inner;
@@ -130,7 +131,8 @@ impl SimNetwork {
         has_any
     }
 
-    /// Breaks the connections of a killed process. About half reset for its side first.
+    /// Breaks the connections of a killed process. For about half of them, the peer sees the reset only
+    /// later.
     pub(crate) fn on_process_killed(&self, node: u64) {
         let mut inner = self.lock_state();
         let NetworkState { now, rng, connections, .. } = &mut *inner;
@@ -143,7 +145,8 @@ impl SimNetwork {
         }
     }
 
-    /// Resets all connections of `node` for both sides, except half-open ones, whose late data still arrives.
+    /// Resets the connections of `node` on both sides. Skips half-open connections, so their late data still
+    /// arrives.
     pub(crate) fn reset_connections(&self, node: u64) {
         connections_of(&mut self.lock_state().connections, node).for_each(SimConnection::reset);
     }
@@ -178,7 +181,7 @@ fn connections_of(connections: &mut [SimConnection], node: u64) -> impl Iterator
     connections.iter_mut().filter(move |connection| connection.involves(node) && !connection.is_half_open())
 }
 
-/// Returns a reset with random delays that `first_node` sees first.
+/// Returns a reset that `first_node` sees first. Its delays are random.
 fn random_reset(rng: &SimRng, first_node: u64) -> OneSidedReset {
     OneSidedReset {
         first_node,

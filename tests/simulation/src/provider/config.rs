@@ -1,4 +1,4 @@
-//! The nodes' payment provider configuration.
+//! Builds the configuration with which nodes call the simulated payment provider.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::ProviderPlan;
 /// Number of the merchant's accounts at the provider.
 const ACCOUNT_COUNT: u16 = 2;
 
-/// Returns the accounts in the simulator's format.
+/// Returns the merchant's accounts in the payment simulator's format.
 pub(super) fn accounts() -> Vec<simulator::Account> {
     (1..=ACCOUNT_COUNT).map(simulator::Account::numbered).collect()
 }

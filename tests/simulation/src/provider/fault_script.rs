@@ -1,4 +1,4 @@
-//! Generates fault scripts for the provider simulator.
+//! Generates TOML scripts that tell the simulated payment provider which faults to inject.
 
 use std::fmt::Write as _;
 

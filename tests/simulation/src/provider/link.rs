@@ -1,4 +1,4 @@
-//! The network link to the provider, which delays or drops requests and responses.
+//! Simulates the network link to the payment provider. The link delays or drops requests and responses.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -11,7 +11,7 @@ use crate::delay_queue::DelayQueue;
 use crate::fault_stats::FaultHandle;
 use crate::rng::SimRng;
 
-/// The result of a call, as the caller sees it.
+/// The result of an HTTP call to the provider, as the calling node sees it.
 pub(super) type CallResult = Result<Response<Bytes>, RetryReason>;
 pub(super) type ReplySender = oneshot::Sender<CallResult>;
 
@@ -23,7 +23,7 @@ pub(crate) struct ProviderLinkConditions {
     pub(crate) loss_percent: u64,
     /// Minimum and maximum one-way latency in milliseconds.
     pub(crate) latency_range_ms: (u64, u64),
-    /// The fault that caused these conditions.
+    /// The injected fault that caused these conditions. It is marked as effective once it affects a message.
     pub(crate) fault: Option<FaultHandle>,
 }
 
@@ -110,14 +110,15 @@ impl ProviderLink {
         state.requests.push(arrives_at, (request, reply));
     }
 
-    /// Sends the provider's response to the caller. `None` resets the connection.
+    /// Sends the provider's response to the caller. If `response` is `None`, the caller sees a connection
+    /// reset.
     pub(super) fn send_response(&self, response: Option<Response<Bytes>>, reply: ReplySender) {
         let mut state = self.state();
         let is_lost = state.should_drop();
         state.queue_response(response.filter(|_| !is_lost).ok_or(RetryReason::Reset), reply);
     }
 
-    /// Advances to `now` and returns the requests that have reached the provider.
+    /// Advances the link's clock to `now`, and returns the requests that have reached the provider.
     pub(super) fn take_due_requests(&self, now: u64) -> Vec<(Request<Bytes>, ReplySender)> {
         let mut state = self.state();
         state.now = now;
@@ -129,7 +130,7 @@ impl ProviderLink {
         let mut state = self.state();
         let now = state.now;
         for (result, reply) in state.responses.take_due(now) {
-            // The caller may have timed out.
+            // Ignore a failed send, because the caller may have timed out.
             drop(reply.send(result));
         }
     }

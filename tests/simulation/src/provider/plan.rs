@@ -1,11 +1,11 @@
-//! The parameters of the simulated payment provider, chosen from the seed before a run.
+//! The parameters of the simulated payment provider, chosen at random before a simulation run.
 
 use super::fault_script::random_fault_script;
 use crate::rng::SimRng;
 
 #[derive(Clone, Debug)]
 pub(crate) struct ProviderPlan {
-    /// Faults inside the provider simulator.
+    /// The TOML script of the faults that the provider simulator injects.
     pub(crate) fault_script: String,
     /// Whether nodes may time out calls that the provider is still processing.
     pub(crate) has_short_timeouts: bool,
@@ -13,14 +13,15 @@ pub(crate) struct ProviderPlan {
     pub(crate) payment_window_secs: u64,
     /// Percentage of events whose webhook is never delivered.
     pub(crate) webhook_loss_percent: u64,
-    /// Whether payments are captured in the dashboard. Such a payment may get no order and must then be
-    /// refunded, so buyers do not use cards whose refunds always fail.
+    /// Whether a simulated employee captures payments in Stripe's dashboard. Such a payment may get no order
+    /// and must then be refunded. If this is set, buyers therefore avoid the test cards whose refunds always
+    /// fail.
     pub(crate) has_dashboard_captures: bool,
 }
 
 impl ProviderPlan {
-    /// Chooses a random plan. A run with a rolling upgrade (`is_upgrade`) gets no dashboard captures, because
-    /// state machine version 1 cannot record a partial capture.
+    /// Chooses a random plan. A run with a rolling upgrade (`is_upgrade`) gets no dashboard captures. They
+    /// can be partial, and the old state machine version (1) cannot record a partial capture.
     pub(crate) fn random(rng: &SimRng, is_upgrade: bool) -> ProviderPlan {
         ProviderPlan {
             fault_script: random_fault_script(rng),

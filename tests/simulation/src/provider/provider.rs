@@ -1,4 +1,4 @@
-//! Runs the provider simulator in process.
+//! Runs the payment provider (Stripe) simulator inside the deterministic simulation's process.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -20,10 +20,10 @@ use crate::machine::ProcessLiveness;
 use crate::rng::SimRng;
 use crate::stepped_runtime::SteppedRuntime;
 
-/// Maximum size of a response to a client.
+/// Maximum size of a response that [`SimProvider::post`] accepts.
 const RESPONSE_BYTES_MAX: usize = 1 << 16;
 
-/// The simulated payment provider. Its only faults come from its fault script and from the link to it.
+/// The simulated payment provider. Faults come only from the script in `plan` and from the network `link`.
 pub(crate) struct SimProvider {
     pub(crate) plan: ProviderPlan,
     runtime: RefCell<SteppedRuntime>,
@@ -61,7 +61,8 @@ impl SimProvider {
         })
     }
 
-    /// Advances time by one millisecond.
+    /// Advances the provider's clock by one millisecond, and delivers the requests and responses that are
+    /// due.
     pub(crate) fn step(&self) {
         self.simulator.advance_clock(Duration::from_millis(1));
         let mut runtime = self.runtime.borrow_mut();
@@ -82,7 +83,8 @@ impl SimProvider {
         &self.link
     }
 
-    /// Creates the provider handle for a node's process. Must be called inside that process's runtime.
+    /// Creates the handle through which a simulated node calls the provider. Must be called inside the tokio
+    /// runtime of that node.
     pub(crate) fn provider_handle(&self, liveness: &Arc<ProcessLiveness>) -> ProviderHandle {
         ProviderHandle::new(
             Arc::new(ProviderTransport::for_process(self.link.clone(), Arc::clone(liveness))),
@@ -90,8 +92,8 @@ impl SimProvider {
         )
     }
 
-    /// Posts a form as a buyer, or as a user of the dashboard of `account`. Returns the response's status, or
-    /// `None` if the request or response was lost.
+    /// Posts a form with the secret key of the Stripe `account`, or as a buyer if `account` is `None`.
+    /// Returns the response's status, or `None` if the request or response was lost.
     pub(crate) async fn post(&self, account: Option<&str>, url: &str, form: String) -> Option<StatusCode> {
         let mut request = Request::post(url).header("content-type", "application/x-www-form-urlencoded");
         if let Some(account) = config::accounts().iter().find(|known| Some(&*known.id) == account) {
@@ -102,17 +104,17 @@ impl SimProvider {
         transport.round_trip(request, RESPONSE_BYTES_MAX).await.ok().map(|response| response.status())
     }
 
-    /// Returns the account that handles the buyer's payments.
+    /// Returns the Stripe account that handles the buyer's payments.
     pub(crate) fn account_of(&self, buyer: &BuyerId) -> AccountName {
         self.config.accounts.for_buyer(buyer).name.clone()
     }
 
-    /// Returns the simulator's change count. The ledger changes only when this does.
+    /// Returns the simulator's change count. [`SimProvider::ledger`] changes only when this does.
     pub(crate) fn change_count(&self) -> u64 {
         self.simulator.last_serial()
     }
 
-    /// Returns the ledger, cached until the next change.
+    /// Returns the simulator's record of all payments, cached until the next change.
     pub(crate) fn ledger(&self) -> Rc<Audit> {
         let version = self.change_count();
         if self.ledger_version.replace(version) != version {

@@ -1,4 +1,4 @@
-//! The payment client's transport over the simulated provider link.
+//! Carries HTTP requests to the simulated payment provider over a simulated network link.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 use super::link::ProviderLink;
 use crate::machine::ProcessLiveness;
 
-/// A transport to the provider for a node or a client.
+/// The transport through which a simulated node or client calls the payment provider.
 #[derive(Debug)]
 pub(crate) struct ProviderTransport {
     link: ProviderLink,
@@ -19,12 +19,12 @@ pub(crate) struct ProviderTransport {
 }
 
 impl ProviderTransport {
-    /// Creates a transport that stops sending when the process crashes.
+    /// Creates a transport for a node. It stops sending when the node's simulated process crashes.
     pub(super) fn for_process(link: ProviderLink, liveness: Arc<ProcessLiveness>) -> ProviderTransport {
         ProviderTransport { link, liveness: Some(liveness) }
     }
 
-    /// Creates a transport that is not tied to a process.
+    /// Creates a transport for a simulated client, which never crashes.
     pub(super) fn for_client(link: ProviderLink) -> ProviderTransport {
         ProviderTransport { link, liveness: None }
     }

@@ -1,5 +1,5 @@
-//! The end of a fault phase. With all faults healed, service must recover, clients must finish and replicas
-//! must converge.
+//! Checks that run after the simulation has healed all injected faults. Service must recover, clients must
+//! finish and replicas must converge. Codes such as I10 in the messages are ids of the tested invariants.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -16,26 +16,27 @@ use crate::check;
 const RECOVERY_TIMEOUT_MS: u64 = 5_000;
 /// Time for all clients to finish, given that each request may take five seconds.
 const CLIENTS_TIMEOUT_MS: u64 = 60_000;
-/// Time for the cluster change in progress to finish.
+/// Time for a membership change that is in progress to finish.
 const CLUSTER_CHANGE_TIMEOUT_MS: u64 = 40_000;
-/// Time for lanes (the shards' shares of a product's stock) to finish transferring units and copying product
-/// edits. Exceeds the longest backoff of the coordinators that do this work.
+/// Time for stock lanes (the shards' shares of a product's stock) to finish transferring units and copying
+/// product edits. Exceeds the longest retry backoff of the background tasks that do this work.
 const LANES_TIMEOUT_MS: u64 = 10_000;
-/// Time for all holds to end. Exceeds the longest hold plus its allowed lateness.
+/// Time for all unpaid reservations to end. Exceeds the longest hold duration plus the allowed expiry delay.
 const HOLDS_TIMEOUT_MS: u64 = 15_000;
-/// Time for a draw (lottery) to finish, and for every waiting buyer to get a turn and miss it.
+/// Time for a lottery draw to finish, and for every waiting buyer's turn to come and expire.
 const WAITING_LISTS_TIMEOUT_MS: u64 = 60_000;
 /// Time for all payments to settle. An abandoned payment expires after two minutes, and the retry backoff of
 /// its cancellation may have grown to a minute.
 const PAYMENTS_TIMEOUT_MS: u64 = 300_000;
-/// Time for the event poller to find the changes whose webhooks were lost. The provider's fault script can
-/// still delay or fail some polls.
+/// Time for the cluster to find, by polling the payment provider, the changes whose webhooks were lost. The
+/// simulated provider can still delay or fail some polls.
 const POLL_TIMEOUT_MS: u64 = 120_000;
 /// Interval between comparisons of the orders with the provider's ledger.
 const COMPARE_INTERVAL_MS: u64 = 100;
-/// Time for the receiver to get all events, which may be a replay of the whole run in small batches.
+/// Time for the simulated event consumer to receive all events. In the worst case, the events of the whole
+/// run are sent again in small batches.
 const DELIVERY_TIMEOUT_MS: u64 = 30_000;
-/// Time for all replicas to reach the same index.
+/// Time for all replicas to apply the same log index.
 const CONVERGENCE_TIMEOUT_MS: u64 = 10_000;
 
 /// Waits for all activity to finish, then runs the final checks.
@@ -90,12 +91,13 @@ pub(super) fn run(sim: &mut Simulation) {
     sim.checker.borrow_mut().report_violations(violation);
 }
 
-/// Checks that the lanes settle without further requests, and that their remaining units can be sold.
+/// Checks that the stock lanes finish their transfers and edits without further requests, and that their
+/// remaining units can be sold.
 fn check_lanes(sim: &mut Simulation) {
     run_until(sim, LANES_TIMEOUT_MS, "lanes (I20): a transfer or an edit did not finish", |sim| {
         sim.checker.borrow().lanes.is_settled()
     });
-    // Skip this check after the archive phase, because archived products cannot be sold.
+    // Sell only if no shard has archived orders yet, because archived products cannot be sold.
     if sim.checker.borrow().reference_shards().all(|(_, reference)| reference.order_history().is_none()) {
         sim.clients.sell_remainders();
         run_until(sim, CLIENTS_TIMEOUT_MS, "lanes (I20): the last units were not sold", |sim| {
@@ -180,7 +182,8 @@ fn have_replicas_converged(sim: &Simulation) -> bool {
     })
 }
 
-/// Audits every replica's state and compares its hash with the reference.
+/// Audits every replica's state, and compares its hash with that of the checker's reference copy of the
+/// shard.
 fn audit_replicas(sim: &mut Simulation) {
     if !sim.is_passing() {
         return;
@@ -217,7 +220,8 @@ fn audit_replicas(sim: &mut Simulation) {
             sim.report_violation(violation);
             continue;
         };
-        // The event poller, delivery and the archiver may have added entries since the replicas converged.
+        // Background tasks may have added log entries since the replicas converged, so accept the hash of any
+        // state since then.
         let expected = sim.checker.borrow().reference_shard(shard).hashes_from(first_indexes[&shard]);
         let mut violations = Vec::new();
         if !expected.contains(&snapshot.state_hash())

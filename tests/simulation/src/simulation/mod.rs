@@ -24,21 +24,21 @@ use crate::rng::SimRng;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct RunReport {
     pub(crate) seed: u64,
-    /// Hash of all events, which is the same for the same seed and build.
+    /// A hash of the timeline (the run's log of events). The same seed and build always give the same hash.
     #[serde(rename = "trace")]
     pub(crate) timeline_hash: u64,
-    /// Virtual duration in milliseconds.
+    /// The simulated duration of the run.
     #[serde(rename = "lasted")]
     pub(crate) duration_ms: u64,
     pub(crate) counts: BTreeMap<String, u64>,
     pub(crate) violations: Vec<String>,
-    /// The last lines of the timeline if there was a violation.
+    /// The last lines of the timeline, or empty if no invariant was violated.
     #[serde(rename = "story")]
     pub(crate) timeline_tail: Vec<String>,
 }
 
-/// Runs the fault injection phases and their final checks for `seed`. If `is_verbose`, the timeline is
-/// printed during the run.
+/// Runs one simulation from `seed`: injects faults, heals them and checks the final state. If `is_verbose`,
+/// prints each event as it happens.
 pub(crate) fn run(seed: u64, nodes: u64, focus: Option<RunFocus>, is_verbose: bool) -> RunReport {
     let mut sim = Simulation::new(seed, nodes, focus, is_verbose);
     let mut nemesis = Nemesis::new(SimRng::new(seed).fork("nemesis"));
@@ -69,8 +69,8 @@ fn run_fault_phase(sim: &mut Simulation, nemesis: &mut Nemesis, duration_ms: u64
     }
 }
 
-/// Advances the wall clock until the sale's orders are old enough to archive, then injects faults while they
-/// are archived.
+/// Advances the wall clock until the orders placed so far are old enough to be archived (moved from memory to
+/// files). Then injects faults while the nodes archive them.
 fn run_archive_phase(sim: &mut Simulation, nemesis: &mut Nemesis, phase: ArchivePhase) {
     let mut checker = sim.checker.borrow_mut();
     checker.start_order_history();

@@ -77,8 +77,8 @@ impl Nemesis {
             slot.machine.disk.set_capacity(None);
             slot.machine.disk.fail_sync_after(u64::MAX);
             if matches!(slot.machine.state(), Some(NodeState::Stopping)) {
-                // A graceful shutdown can last as long as a request, which must not count against the
-                // recovery deadline.
+                // A graceful shutdown can last as long as a request. Kill the node instead, because the test
+                // requires all nodes to serve again soon after healing.
                 slot.machine.crash(CrashKind::Kill);
             }
             if slot.machine.is_up() {
@@ -100,8 +100,8 @@ impl Nemesis {
         for slot in &mut sim.slots {
             slot.machine.crash(CrashKind::PowerLoss(self.rng.next_u64()));
             slot.start_at = Some(now + self.rng.in_range(20..=500));
-            // After a full outage, log time (the clock in a shard's log) resumes from the wall clocks, and a
-            // skewed wall clock could hold it back.
+            // After a full outage, each shard's replicated clock resumes from the nodes' wall clocks. Remove
+            // any skew, which could keep the shard's clock behind.
             slot.machine.timing.reset_wall_clock();
         }
         sim.clock.skip_wall_time(millis);
@@ -137,7 +137,7 @@ impl Nemesis {
         }
     }
 
-    /// Applies `degrade` to a healthy provider link and schedules the repair.
+    /// Resets the link to the payment provider, applies `degrade` to it, and schedules the repair.
     fn degrade_provider_link(
         &mut self,
         sim: &Simulation,
@@ -256,8 +256,8 @@ impl Nemesis {
             FaultKind::WallClockSkew => {
                 let offset =
                     *self.rng.choose(&[-24 * HOUR_MS, -HOUR_MS, HOUR_MS, 24 * HOUR_MS, -30_000, 30_000, 0]);
-                // Skew only one node per run. Two wrong clocks that agree cannot be detected, and a reading
-                // from one node's skewed clock may still be in flight when another node's clock is skewed.
+                // Skew only one node per run, because the cluster cannot detect two wrong clocks that agree.
+                // Skewing two nodes in turn is also unsafe: a time from the first may still be in flight.
                 let node = *self.skewed_node.get_or_insert(node);
                 let timing = &sim.slot(node).machine.timing;
                 match offset {
@@ -279,13 +279,13 @@ impl Nemesis {
         }
     }
 
-    /// Widens the expiry check's tolerance for message delays of up to `millis`.
+    /// Tells the check that reservations expire on time to tolerate message delays of up to `millis`.
     fn record_max_delay(&self, sim: &Simulation, millis: u64) {
         let max_delay = &mut sim.checker.borrow_mut().expiry.max_delay_ms;
         *max_delay = (*max_delay).max(millis);
     }
 
-    /// Damages one of the node's archive files or journal segments, if it has any.
+    /// Damages one of the node's files of archived orders or, if it has none, a file of stored events.
     fn damage_file(&self, sim: &mut Simulation, node: u64, handle: &FaultHandle) {
         let disk = sim.slot(node).machine.disk.clone();
         let files_in = |directory: &str| -> Vec<PathBuf> {

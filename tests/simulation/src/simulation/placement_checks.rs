@@ -1,4 +1,4 @@
-//! The final check that each shard is on exactly the nodes that vote in it (I19).
+//! Checks, at the end of a simulation run, that each shard is stored on its Raft voters and on no other node.
 
 use std::path::PathBuf;
 
@@ -8,7 +8,8 @@ use super::final_checks::run_until;
 use super::simulation::Simulation;
 use crate::machine::{NodeState, SimMachine};
 
-/// Time for a node to delete the replicas that have moved away, including a retry after a disk fault.
+/// The time that a node gets to delete its replicas of shards that have moved to other nodes. It allows for a
+/// retry after a disk fault.
 const DELETION_TIMEOUT_MS: u64 = 15_000;
 /// Interval between checks of the files on the nodes' disks.
 const DISK_CHECK_INTERVAL_MS: u64 = 50;
@@ -43,7 +44,7 @@ fn are_replicas_in_place(sim: &Simulation) -> bool {
     })
 }
 
-/// Returns whether the machine has a snapshot, a journal or an archive of `shard`.
+/// Returns whether the machine has a non-empty snapshot, event journal or order archive file of `shard`.
 fn has_files(machine: &SimMachine, ShardId(shard): ShardId) -> bool {
     let prefixes =
         [format!("snapshots/shard-{shard:05}."), format!("journal/{shard}/"), format!("archive/{shard}/")];

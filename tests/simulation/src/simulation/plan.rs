@@ -1,4 +1,4 @@
-//! The parameters that are chosen from the seed before a run: sizes and the enabled kinds of fault.
+//! The parameters of one simulation run, chosen from its seed: sizes and the enabled kinds of fault.
 //!
 //! Each run enables only a few kinds of fault (swarm testing). That reaches states which a run with every
 //! kind enabled never reaches.
@@ -25,7 +25,7 @@ pub(crate) enum FaultKind {
     KillBeforeDiskOp,
     /// `kill -9` just before an upcoming message or response.
     KillBeforeSend,
-    /// `kill -9` of the next leader that commits a joint membership, before it sends the final membership.
+    /// `kill -9` of the next leader that commits a Raft joint membership, before it sends the final one.
     KillInJointConsensus,
     /// A machine loses power, immediately or before an upcoming disk operation.
     PowerLoss,
@@ -38,11 +38,11 @@ pub(crate) enum FaultKind {
     Partition,
     /// A minority is partitioned in one direction only.
     OneWayPartition,
-    /// One node reaches all others, which cannot reach each other.
+    /// One node can reach all the others, but the others cannot reach each other.
     BridgePartition,
     /// Links have high latency.
     NetworkDelay,
-    /// Links lose segments, which arrive after retransmission.
+    /// Links lose TCP segments, which arrive after retransmission.
     PacketLoss,
     /// All connections of a node break.
     ConnectionReset,
@@ -50,14 +50,14 @@ pub(crate) enum FaultKind {
     DiskStall,
     SyncFailure,
     DiskFull,
-    /// A journal segment or archive file is corrupted or truncated.
+    /// A file of stored events or of archived orders is corrupted or truncated.
     FileDamage,
     /// A wall clock is skewed by 30 seconds, an hour or a day, or is corrected.
     WallClockSkew,
     ProviderUnreachable,
-    /// The provider link has a latency of seconds.
+    /// The link to the payment provider has a latency of seconds.
     ProviderDelay,
-    /// The provider link loses requests and responses.
+    /// The link to the payment provider loses requests and responses.
     ProviderLoss,
 }
 
@@ -100,7 +100,7 @@ const PROVIDER_FAULTS: [FaultKind; 3] =
     [FaultKind::ProviderUnreachable, FaultKind::ProviderDelay, FaultKind::ProviderLoss];
 
 impl FaultKind {
-    /// Returns the name used in the report's counters.
+    /// Returns the name under which the run's fault statistics count this kind.
     pub(crate) fn name(self) -> &'static str {
         match self {
             FaultKind::Kill => "kill",
@@ -131,12 +131,12 @@ impl FaultKind {
 
 #[derive(Clone, Debug)]
 pub(crate) struct RunPlan {
-    /// The replica count of the new cluster.
+    /// The number of replicas per shard at the start of the run.
     replicas: u64,
     pub(crate) scale: ScalePlan,
     pub(crate) shards: u16,
     pub(crate) buyers: u64,
-    /// Whether the run also has a queue, a waitlist and a draw (lottery), with buyers of their own.
+    /// Whether the run adds sales with a queue, a waitlist and a lottery draw, and separate buyers for them.
     pub(crate) has_waiting_list_sales: bool,
     /// Duration of the fault injection phase.
     pub(crate) fault_phase_ms: u64,
@@ -146,11 +146,11 @@ pub(crate) struct RunPlan {
     /// Multiplier for the maximum duration of a fault. In a few runs, faults last tens of seconds.
     pub(crate) fault_duration_factor: u64,
     pub(crate) provider: Option<ProviderPlan>,
-    /// If set, [`LAST_UPGRADED_NODE`] supports only state machine version 1 until this time, which is within the fault
-    /// phase.
+    /// The time of the rolling upgrade, if the run has one. It is within the fault phase. Until then,
+    /// [`LAST_UPGRADED_NODE`] supports only state machine version 1.
     pub(crate) upgrade_at: Option<u64>,
     pub(crate) receiver: ReceiverPlan,
-    /// Age at which the journal drops acknowledged events.
+    /// Age at which a node deletes the stored events that consumers have acknowledged.
     pub(crate) event_retention: Duration,
     pub(crate) archive_phase: Option<ArchivePhase>,
     segment_bytes: u32,
@@ -159,11 +159,11 @@ pub(crate) struct RunPlan {
     retained_entries: u64,
 }
 
-/// A second fault phase, in which the orders of the finished sale move to the archive.
+/// A second fault phase, in which the finished sale's orders move from memory to archive files.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ArchivePhase {
-    /// How long all nodes are down before this phase. Reservations are purged after a day, and refunds
-    /// through the provider settle after thirty days.
+    /// How long all nodes are down before this phase. The outage lets time pass, because reservations are
+    /// purged only after a day, and refunds through the payment provider are final only after thirty days.
     pub(crate) outage: Duration,
     pub(crate) fault_phase_ms: u64,
 }
@@ -173,7 +173,7 @@ const HOUR: Duration = Duration::from_secs(3_600);
 const ARCHIVE_PERCENT: u64 = 25;
 /// Percentage of runs in which acknowledged events expire within seconds.
 const SHORT_RETENTION_PERCENT: u64 = 20;
-/// Percentage of runs with a queue, a waitlist and a draw.
+/// Percentage of runs with a queue, a waitlist and a lottery draw.
 const WAITING_LIST_SALES_PERCENT: u64 = 30;
 /// Percentage of runs that start as a rolling upgrade.
 const UPGRADE_PERCENT: u64 = 15;
@@ -184,9 +184,10 @@ pub(super) const LAST_UPGRADED_NODE: u64 = 1;
 const LONG_FAULTS_PERCENT: u64 = 10;
 const LONG_FAULTS_FACTOR: u64 = 8;
 
-/// Minimum duration of the fault phase in a run with cluster changes, so that it has time for several.
+/// Minimum duration of the fault phase in a run that changes the cluster's nodes or replicas. It leaves time
+/// for several changes.
 const CHANGES_PHASE_MS_MIN: u64 = 16_000;
-/// Percentage of the runs with cluster changes that kill leaders in joint consensus.
+/// Among the runs with cluster changes, the percentage in which leaders are killed in joint consensus.
 const JOINT_CONSENSUS_KILL_PERCENT: u64 = 70;
 
 impl RunPlan {
@@ -244,8 +245,8 @@ impl RunPlan {
         plan
     }
 
-    /// Adds the extra nodes, cluster changes and lanes (stock split over shards) of `scale`. If `scale` has
-    /// none of them, the plan is unchanged.
+    /// Adds the features of `scale`: extra nodes, cluster changes, and stock lanes (a product's stock split
+    /// over several shards). If `scale` has none of them, the plan is unchanged.
     pub(super) fn with_scale(mut self, scale: ScalePlan, rng: &SimRng) -> RunPlan {
         if !scale.is_basic() {
             // Lanes need at least two shards. Two shards also give every initial storage node a replica.
@@ -273,8 +274,8 @@ impl RunPlan {
         !self.faults.iter().any(|fault| matches!(fault, FaultKind::WallClockSkew | FaultKind::FileDamage))
     }
 
-    /// Returns the configuration of `node`, which lists the nodes of `roster`. Later changes leave it
-    /// outdated.
+    /// Returns the configuration of `node`. It lists the nodes of `layout`, and is not updated when the
+    /// cluster changes later.
     pub(crate) fn node_config(&self, node: u64, layout: &ClusterLayout) -> Config {
         let gateways = layout.nodes.iter().filter(|node| layout.gateways.contains(node));
         let millis = Duration::from_millis;

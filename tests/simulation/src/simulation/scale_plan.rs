@@ -1,11 +1,11 @@
-//! The parameters of the runs with more nodes than replicas, with cluster changes, or with lanes (a product's
-//! stock split over shards).
+//! Chooses which scaling features a simulation run uses: more nodes than replicas, membership changes, and
+//! lanes (a product's stock split over shards).
 
 use clap::ValueEnum;
 
 use crate::rng::SimRng;
 
-/// The kind of run that every seed gets, instead of the kind that the seed selects.
+/// Forces one kind of run. Without a focus, the random seed selects the kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum RunFocus {
     /// Every node holds every shard, the nodes stay the same, and no product has lanes
@@ -18,7 +18,7 @@ pub(crate) enum RunFocus {
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ScalePlan {
-    /// The number of initial storage nodes beyond the replica count.
+    /// How many more storage nodes than replicas per shard the cluster starts with.
     pub(crate) extra_nodes: u64,
     pub(crate) gateways: u64,
     /// Whether an operator adds, removes and replaces nodes during the run.
@@ -26,11 +26,11 @@ pub(crate) struct ScalePlan {
     pub(crate) has_lanes: bool,
 }
 
-/// Percentage of runs with more nodes than replicas and no cluster changes.
+/// Percentage of runs with more nodes than replicas and no membership changes.
 const EXTRA_NODES_PERCENT: u64 = 10;
-/// Percentage of runs with cluster changes.
+/// Percentage of runs with membership changes.
 const CLUSTER_CHANGES_PERCENT: u64 = 20;
-/// Percentage of runs with lanes, in clusters of any kind.
+/// Percentage of runs with lanes. This is chosen independently of extra nodes and membership changes.
 const LANES_PERCENT: u64 = 25;
 /// The largest replica count at which a run may get extra nodes, because each node slows a run down.
 /// [`RunFocus::Membership`] overrides this limit.

@@ -36,13 +36,15 @@ pub(crate) struct NodeSlot {
     /// Whether an injected disk fault makes it acceptable for this process to exit or fail to start.
     pub(crate) may_exit: bool,
     pub(crate) is_disk_full: bool,
-    /// Crashes scheduled before a disk operation and before a send.
+    /// The fault that crashes the process before a disk operation, if one is scheduled.
     pub(crate) disk_crash_fault: Option<FaultHandle>,
+    /// The fault that crashes the process before a network send, if one is scheduled.
     pub(crate) send_crash_fault: Option<FaultHandle>,
-    /// The pending sync-failure and disk-full faults, each with the disk's failure count at injection.
+    /// The pending fsync failure, and the disk's count of failed syncs when it was injected.
     pub(crate) sync_fault: Option<(u64, FaultHandle)>,
+    /// The pending disk-full fault, and the disk's count of refused writes when it was injected.
     pub(crate) disk_full_fault: Option<(u64, FaultHandle)>,
-    /// Time of the next start.
+    /// The simulated time, in milliseconds, at which the process starts next.
     pub(crate) start_at: Option<u64>,
 }
 
@@ -71,7 +73,8 @@ impl NodeSlot {
         }
     }
 
-    /// Marks disk faults as effective if the disk's failure counts have increased.
+    /// Records that an injected disk fault took effect, if the disk's failure count has risen since the
+    /// injection.
     fn record_disk_faults(&self) {
         let disk = &self.machine.disk;
         let sync_fault = self.sync_fault.iter().filter(|(before, _)| disk.failed_syncs() > *before);
@@ -80,7 +83,7 @@ impl NodeSlot {
         sync_fault.chain(disk_full_fault).for_each(|(_, fault)| fault.mark_effective());
     }
 
-    /// Marks the fault that scheduled this crash as effective.
+    /// Records that the injected fault behind this crash took effect.
     fn record_crash(&self, crash: CrashPoint) {
         let fault = match crash {
             CrashPoint::Disk => &self.disk_crash_fault,
@@ -107,6 +110,7 @@ pub(crate) struct Simulation {
     pub(crate) machine_env: MachineEnv,
     pub(crate) clients: ClientDriver,
     pub(crate) provider: Option<Rc<SimProvider>>,
+    /// The simulated service to which the cluster delivers its events.
     pub(crate) receiver: SimReceiver,
     beacon: Arc<SimBeacon>,
     client_network: Rc<ClientNetwork>,
@@ -120,7 +124,8 @@ impl Simulation {
     /// Builds the simulation for `seed`. If `is_verbose`, the timeline is printed during the run.
     pub(crate) fn new(seed: u64, nodes: u64, focus: Option<RunFocus>, is_verbose: bool) -> Simulation {
         let (rng, clock) = (SimRng::new(seed), SimClock::default());
-        // Separate generators, so that these choices do not change the rest of the run.
+        // Waiting lists and cluster scaling get their own generators, so that their random choices do not
+        // change the rest of the run.
         let (waiting_list_rng, scale_rng) =
             (SimRng::new(seed).fork("access"), SimRng::new(seed).fork("scale"));
         let scale = ScalePlan::random(&scale_rng, nodes, focus);
@@ -206,8 +211,8 @@ impl Simulation {
         }
     }
 
-    /// Returns whether there is no violation so far. A run stops at its first violation, because later events
-    /// only obscure the cause.
+    /// Returns whether no invariant has been violated so far. A run stops at its first violation, because
+    /// later events only obscure the cause.
     pub(crate) fn is_passing(&self) -> bool {
         self.checker.borrow().violations().is_empty()
     }
@@ -310,7 +315,7 @@ impl Simulation {
         }
     }
 
-    /// Adds and retires machines as the cluster operator has requested in the roster.
+    /// Starts and retires machines as requested in the layout's `machine_requests`.
     fn update_machines(&mut self) {
         let requests = std::mem::take(&mut self.layout.borrow_mut().machine_requests);
         for request in requests {
@@ -332,8 +337,8 @@ impl Simulation {
         slot.machine.crash(kind);
         self.retired_slots.push(slot);
         self.layout.borrow_mut().remove(node);
-        // The node may have been a leader, so restart the fault-free period that the hold expiry check relies
-        // on.
+        // The check that reservations expire on time applies only during fault-free periods. Start a new
+        // period, because the node may have been a leader.
         if let Some(healthy_since) = &mut self.checker.borrow_mut().expiry.healthy_since {
             *healthy_since = self.clock.now_ms();
         }

@@ -1,5 +1,5 @@
-//! The final checks of each replica's journal (its event files, I13) and archive (the files with the orders
-//! of finished sales, I14 and I15).
+//! Checks two kinds of files on each replica at the end of a simulation: the journal, which stores events,
+//! and the archive, which stores the orders of finished sales.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -17,7 +17,8 @@ use super::final_checks::run_until;
 use super::simulation::Simulation;
 use crate::check::InvariantChecker;
 
-/// Time for a replica to fetch the events and files that it lacks, and for the leader to rewrite files.
+/// Time allowed for each replica to fetch the events and archive files that it lacks, and for the leader to
+/// rewrite archive files.
 const REPAIR_TIMEOUT_MS: u64 = 20_000;
 /// Interval between checks of the files on the nodes' disks.
 const DISK_CHECK_INTERVAL_MS: u64 = 50;
@@ -98,8 +99,8 @@ async fn check_journal(node: Arc<Node>, shard: ShardId, checker: SharedChecker) 
     Ok(())
 }
 
-/// Returns whether no archive file needs a rewrite, and every voter's disk has all files in the shard's
-/// archive manifest and no obsolete file.
+/// Returns whether no archive file needs a rewrite, and every voter's disk has exactly the files in the
+/// shard's manifest (its replicated list of archive files).
 fn do_disks_match_manifests(sim: &Simulation) -> bool {
     let checker = sim.checker.borrow();
     checker.reference_shards().all(|(shard, reference)| {
@@ -114,16 +115,16 @@ fn do_disks_match_manifests(sim: &Simulation) -> bool {
                         .iter()
                         .filter(|path| path.parent().is_some_and(|dir| dir.ends_with(&directory)));
                     let ids = paths.filter_map(|path| parse_file_name(path.file_name()?.to_str()?));
-                    // Ignore files of the current generation, because a later command may yet add them to the
-                    // manifest.
+                    // Ignore files written since the manifest last changed, because a later command may still
+                    // add them to it.
                     ids.filter(|id| id.version < manifest.generation()).collect::<BTreeSet<_>>() == listed
                 },
             )
     })
 }
 
-/// Checks that the replica's memory and files together have each order once, and no file has an `erased`
-/// buyer.
+/// Checks that each order appears exactly once across the replica's memory and archive files. Also checks
+/// that no file contains a buyer in `erased`.
 async fn check_archive(
     node: Arc<Node>,
     shard: ShardId,
@@ -133,7 +134,8 @@ async fn check_archive(
     if !node.serves_shard(shard) {
         return Ok(());
     }
-    // The archiver is still running, so a file may still be in transfer or may just have been replaced.
+    // Retry until the audit passes. Archiving is still running, so a file may be in transfer or may just have
+    // been replaced.
     while !node.audit_archive(shard, None).await.is_empty() {
         sleep(RETRY_INTERVAL).await;
     }
@@ -160,7 +162,8 @@ async fn compare_orders(
             if erased.contains(order.buyer()) {
                 return Ok(Some(format!("erasure (I15): an archive file still has {order:?}")));
             }
-            // An erasure whose request failed may not have reached the files yet.
+            // A request to erase a buyer may have taken effect although it reported failure. The files may
+            // then still contain that buyer, so redact the order before comparing it.
             state.erased_buyers().redact_order(file.id.number, &mut order);
             orders.push(order.view());
             refunds.extend(order.refund_views());

@@ -1,8 +1,9 @@
-//! Measures the cost of refusing a reservation request, compared with a minimal web server.
+//! Measures the CPU time needed to refuse a reservation request, and compares it with a minimal web server.
 //!
-//! A sold-out cluster receives requests, each with a new buyer and idempotency key. A bare axum server
-//! receives the same load: it parses the same body, reads the same two headers and returns a response of the
-//! same length. The servers and the client share this machine, so the figure to compare is server CPU time.
+//! A cluster whose product is sold out receives requests, each with a new buyer id and idempotency key. A
+//! bare axum server receives the same load. It parses the body, reads the buyer id and idempotency key
+//! headers, and returns a response of the same length. The servers compete with the client for this machine's
+//! cores, so the benchmark compares server CPU time instead of throughput.
 
 use std::path::Path;
 

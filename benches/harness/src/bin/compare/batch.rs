@@ -1,10 +1,10 @@
 //! Measures the batch reservation endpoint, compared with the non-batch ("single") endpoint and with
 //! pipelined Redis.
 //!
-//! A few clients with a service token send batches of attempts (reservation requests) by new buyers, and
-//! check the status of every result. The Redis baseline serves the same route: it runs the script of the
-//! `holds` scenario once per attempt, in one pipeline per batch, and returns a response of the same shape and
-//! length.
+//! A few clients act as a merchant's backend. They send batches of reservation requests, each request for a
+//! new buyer, and check the status of every result. The Redis baseline is an HTTP server with the same
+//! endpoint. It runs a Redis reservation script once per request, in one pipeline per batch. Its response has
+//! the same shape and length as flashsale's.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -17,8 +17,8 @@ use crate::comparison::{Comparison, Metric};
 use crate::report::Report;
 use crate::setup::{CommonOptions, LoadSetup};
 
-/// The default batch size. A shop's backend sends batches of this size if it gets 100,000 attempts per second
-/// and collects them for 2 ms.
+/// The default batch size. A merchant's backend sends batches of this size if it gets 100,000 reservation
+/// requests per second and collects them for 2 ms.
 pub(crate) const DEFAULT_SIZE: u16 = 200;
 /// The default number of clients that send batches: four for each node.
 pub(crate) const DEFAULT_CONNECTIONS: u16 = 12;
@@ -27,15 +27,15 @@ const NON_BATCH_TARGET_NAME: &str = "single";
 #[derive(Args)]
 #[command(mut_arg("rounds", |arg| arg.default_value("9")), mut_arg("seconds", |arg| arg.default_value("1")))]
 pub(crate) struct Options {
-    /// The parts to run.
+    /// The cases to measure: refused reservation requests (`refusals`) or granted ones (`holds`).
     #[arg(value_enum, default_values_t = [BatchCase::Refusals, BatchCase::Holds])]
     parts: Vec<BatchCase>,
     #[command(flatten)]
     pub(crate) common: CommonOptions,
-    /// Number of attempts in a batch.
+    /// Number of reservation requests in a batch.
     #[arg(long, default_value_t = DEFAULT_SIZE, value_parser = value_parser!(u16).range(1..=1_000))]
     batch_size: u16,
-    /// Number of clients that send batches. `--connections` applies to the single route.
+    /// Number of clients that send batches. `--connections` applies to the non-batch endpoint.
     #[arg(long, default_value_t = DEFAULT_CONNECTIONS, value_parser = value_parser!(u16).range(1..))]
     batch_connections: u16,
 }
@@ -80,7 +80,7 @@ fn compare_holds(options: &Options, binary: &Path) -> Report {
     let (single, batched) = single_and_batch_setups(options, STATUS_GRANTED);
     let cluster = batched.start_cluster_target("batched", binary);
     let redis = batched.start_baseline_target(Baseline::Redis, &cluster);
-    // A separate cluster, so that the holds from batches do not slow the non-batch endpoint.
+    // Use a separate cluster, so that the batches' reservations do not slow the non-batch endpoint.
     let single = single.start_cluster_target(NON_BATCH_TARGET_NAME, binary);
     let targets = [Some(cluster), batched.start_other_build_target(&options.common), Some(single), redis];
     let (comparison, redis) = (Comparison::run(targets, &options.common), Baseline::Redis.name());

@@ -1,5 +1,7 @@
-//! `flashsale serve` processes that can be stopped and started on the same data. `flashsale up` would add its
-//! own startup and polling to a measured time, and has no gateways, zones or nodes that join later.
+//! Runs a cluster of `flashsale serve` processes that can be stopped and restarted on the same data.
+//!
+//! The local cluster launcher, `flashsale up`, is not used. It would add its own startup and polling to the
+//! measured times, and it supports no gateways, zones or nodes that join later.
 
 use std::fmt::Write;
 use std::fs;
@@ -17,8 +19,8 @@ pub(crate) const DEFAULT_NODE_COUNT: u16 = 3;
 /// could take a node's port while the node is stopped.
 const FIRST_PORT_CANDIDATES: Range<u16> = 32_000..32_700;
 const CONFIG_FILE: &str = "cluster.toml";
-/// The configuration of the spare node, which joins later. Only this file lists that node, because it would
-/// otherwise take part in bootstrapping the cluster.
+/// The configuration file of the spare node, which joins the cluster later. `CONFIG_FILE` omits the spare
+/// node, so that the node takes no part in bootstrapping the cluster.
 const SPARE_CONFIG_FILE: &str = "cluster-with-spare.toml";
 
 /// The settings that all clusters share. The limits are those of `flashsale up`.
@@ -43,10 +45,11 @@ pub(crate) struct Topology {
     pub(crate) storage_nodes: u16,
     pub(crate) gateways: u16,
     pub(crate) shards: u16,
-    /// The nodes are assigned to this many zones in turn.
+    /// The number of availability zones. Nodes are assigned to them round-robin.
     pub(crate) zones: Option<u16>,
     pub(crate) threads: u16,
-    /// The Raft heartbeat interval. The election timeouts are 3 to 6 times as long, as they are by default.
+    /// The Raft heartbeat interval. Election timeouts are set to 3 to 6 heartbeats, the server's default
+    /// ratio.
     pub(crate) heartbeat_ms: u64,
 }
 
@@ -113,8 +116,8 @@ impl Cluster {
         Cluster { binary, admin_token, topology, dir, first_port, nodes: Vec::new() }
     }
 
-    /// Returns the text of a configuration file that lists `nodes`. It omits default zones and roles, so that
-    /// flashsale 0.1.0 accepts the default topology.
+    /// Returns the text of a configuration file that lists `nodes`. It writes `zone` and `role` only where
+    /// needed, so that the old release 0.1.0 can run the default topology.
     fn render_config(&self, nodes: Range<u16>) -> String {
         let Topology { storage_nodes, shards, threads, heartbeat_ms, .. } = self.topology;
         let mut config = format!(
@@ -150,7 +153,8 @@ impl Cluster {
         self.topology.initial_nodes().for_each(|node| self.start_node(node, &[]));
     }
 
-    /// Starts a node without waiting for it. It reaches the nodes in `proxies` at the addresses given there.
+    /// Starts a node without waiting for it. The node connects to each peer in `proxies` through the proxy
+    /// address given for that peer.
     pub(crate) fn start_node(&mut self, node: u16, proxies: &[(u16, SocketAddr)]) {
         let config =
             if self.topology.initial_nodes().contains(&node) { CONFIG_FILE } else { SPARE_CONFIG_FILE };
@@ -220,7 +224,8 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            // Print the end of each log, because a temporary directory is about to be deleted.
+            // Print the end of each log, because the logs may be in a temporary directory that is deleted
+            // next.
             for &(node, _) in &self.nodes {
                 let log = fs::read_to_string(self.log_path(node)).unwrap_or_default();
                 let last_lines = log.lines().skip(log.lines().count().saturating_sub(10));

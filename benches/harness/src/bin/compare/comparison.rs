@@ -8,7 +8,7 @@ use crate::report::{RatioRow, Report, format_thousands};
 use crate::setup::CommonOptions;
 use crate::target::{RoundResult, ServerUnderTest};
 
-/// Measured targets. The first is the subject, which is compared with the others.
+/// The measured servers. The first one is compared with the others.
 pub(crate) struct Comparison {
     targets: Vec<ServerUnderTest>,
     fdatasync_micros: f64,
@@ -17,9 +17,9 @@ pub(crate) struct Comparison {
 /// What a ratio compares.
 #[derive(Clone, Copy)]
 pub(crate) enum Metric {
-    /// CPU time per attempt.
+    /// CPU time per reservation request.
     Cpu,
-    /// Attempts per second.
+    /// Reservation requests per second.
     Rate,
 }
 
@@ -48,7 +48,7 @@ impl Comparison {
         self.targets.iter().find(|target| target.name == name)
     }
 
-    /// Returns the subject's ratio to `baseline`, or `None` if the baseline was not measured.
+    /// Returns the ratio of the first target to `baseline`, or `None` if the baseline was not measured.
     pub(crate) fn ratio_row(
         &self,
         measurement: &str,
@@ -77,7 +77,8 @@ impl Comparison {
         })
     }
 
-    /// Reports all targets under `title`, with their ratios to `baselines` and to the `--against` build.
+    /// Reports all targets under `title`, with their ratios to `baselines`. If the `--against` option named a
+    /// second flashsale build, that build is also a baseline.
     pub(crate) fn report(
         &self,
         title: &str,

@@ -1,9 +1,9 @@
 //! Measures the cost of a hold (a granted reservation), compared with Redis and PostgreSQL implementations.
 //!
-//! A cluster grants holds, each with a new buyer and idempotency key, and each durable on a quorum before the
-//! response. Two axum servers do the same job: one with a Redis script that syncs every write, the other with
-//! a PostgreSQL function that locks the product's row. Neither is replicated. A database that is not
-//! installed (Debian's `redis-server` and `postgresql`) is skipped and reported.
+//! A flashsale cluster grants holds, each for a new buyer and idempotency key. Each hold is durable on a
+//! quorum before the response. Two unreplicated axum servers do the same job as baselines. One uses a Redis
+//! script and syncs every write. The other uses a PostgreSQL function that locks the product's row. If a
+//! database is not installed (Debian's `redis-server` or `postgresql`), its baseline is reported as skipped.
 
 use std::path::Path;
 

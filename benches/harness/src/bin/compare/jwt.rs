@@ -1,7 +1,8 @@
-//! Measures how much CPU time a JWT adds to a refusal if the node has verified the same token before.
+//! Measures how much CPU time JWT authentication adds to a refused reservation request, when the node has
+//! verified the same token before.
 //!
-//! Each client is one buyer, who retries with new idempotency keys. One sold-out cluster identifies the
-//! buyers by ES256 tokens, and another by the `Buyer-Id` header alone.
+//! The benchmark compares two sold-out clusters. One identifies buyers by ES256 tokens, and the other by the
+//! `Buyer-Id` header alone. Each client is one buyer, who retries with new idempotency keys.
 
 use std::path::Path;
 
@@ -25,7 +26,8 @@ pub(crate) struct Options {
 pub(crate) fn run(options: &Options, binary: &Path) -> Report {
     let plain = LoadSetup::new(&options.common.http, STATUS_REFUSED);
     let with_jwts = plain.clone().with_jwts();
-    // Clients reuse their buyer only after the warm-up, because selling out needs a new buyer for each unit.
+    // Make each client keep one buyer id. Set this only after a cluster has started and sold out, because
+    // selling out needs a new buyer for each unit.
     let repeat_buyers = |mut target: ServerUnderTest| {
         target.load.workload.repeats_buyer = true;
         target

@@ -1,6 +1,7 @@
-//! Compares a flashsale cluster with baselines, and with itself under other conditions.
+//! Benchmarks a flashsale cluster against baseline servers (axum alone, or with Redis or PostgreSQL), and
+//! against itself under other conditions.
 //!
-//! This executable also serves the baselines, so they have its compiler settings and allocator.
+//! The baseline servers run from this executable, so they use its compiler settings and allocator.
 #![allow(clippy::print_stdout, clippy::unwrap_used, reason = "benchmarks print and panic")]
 
 mod attempts;
@@ -25,14 +26,14 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-/// The server's allocator.
+/// The same allocator that the flashsale server uses.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Measures flashsale clusters and their baselines in alternating rounds.
+/// Measures flashsale clusters and baseline servers in alternating rounds.
 ///
-/// FLASHSALE_BIN names the binary to measure; the default is `flashsale` in this program's directory. Build both
-/// with the same profile, because this program also serves the baselines.
+/// FLASHSALE_BIN names the binary to measure; the default is `flashsale` in this program's directory. Build
+/// both programs with the same profile, because this program also runs the baseline servers.
 #[derive(Parser)]
 #[command(name = "compare")]
 struct Arguments {
@@ -42,27 +43,29 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Scenario {
-    /// Refusals, beside a bare axum server.
+    /// Compares the cost of refusing requests for a sold-out product with a bare axum server.
     Attempts(attempts::Options),
-    /// Holds, beside axum with Redis and with PostgreSQL.
+    /// Compares the cost of granting reservations with axum servers that use Redis or PostgreSQL.
     Holds(holds::Options),
-    /// Refusals with a JWT that was seen before, beside refusals with `Buyer-Id`.
+    /// Compares the cost of identifying a buyer by an already verified JWT and by the `Buyer-Id` header.
     Jwt(jwt::Options),
-    /// The batch route, beside the single route and beside axum with pipelined Redis.
+    /// Compares the batch reservation endpoint with the non-batch endpoint and with pipelined Redis.
     Batch(batch::Options),
-    /// TLS, first-seen JWTs, limits and a new connection per buyer, beside axum doing the same.
+    /// Measures the cost of TLS, new JWTs, rate limits and a new connection per buyer, compared with axum.
     Production(production::Options),
-    /// Refusals with 14,000 and more connections to one node, below and above its default limit.
+    /// Measures refused reservations per second with 14,000 or more connections to one node, below and above
+    /// its default connection limit.
     Connections(overload::connections::Options),
-    /// Refusals and payments while more clients than the limit reconnect at once.
+    /// Measures refused reservations and payments while more clients reconnect than the connection limit
+    /// allows.
     Overload(overload::Options),
-    /// The restart of a cluster with many live orders, beside that of another binary.
+    /// Compares how long two binaries take to restart a cluster with many unarchived orders.
     Restart(restart::Options),
     #[command(flatten)]
     ScaleOut(scale_out::Scenario),
     /// Runs the scenarios from `attempts` to `restart` and prints their ratios as one Markdown table.
     Table(table::Options),
-    /// Exercises the server and the baselines for profile-guided optimization.
+    /// Exercises flashsale and the baseline servers for profile-guided optimization.
     Train(train::Options),
     #[command(hide = true)]
     Serve(baselines::ServeOptions),

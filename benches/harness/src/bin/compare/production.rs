@@ -1,9 +1,9 @@
 //! Measures what a public deployment adds to the cost of a reservation request: TLS, JWTs, rate limits and
 //! new connections, one factor at a time and all together.
 //!
-//! The baselines do the same work with the same libraries: rustls with ring and the cluster's certificate,
-//! ring for JWT signatures, and governor for rate limits. With TLS, the nodes also encrypt the traffic
-//! between them.
+//! Each case is compared with a baseline axum server that does the same work with the same libraries: rustls
+//! with ring and the cluster's certificate, ring for JWT signatures, and governor for rate limits. With TLS,
+//! the flashsale nodes also encrypt the traffic between them.
 
 use std::path::Path;
 
@@ -18,7 +18,7 @@ use crate::setup::{CommonOptions, LoadSetup};
 #[derive(Args)]
 #[command(mut_arg("rounds", |arg| arg.default_value("9")), mut_arg("seconds", |arg| arg.default_value("0.5")))]
 pub(crate) struct Options {
-    /// The parts to run [default: every part].
+    /// The cases to run [default: every case].
     #[arg(value_enum)]
     parts: Vec<ProductionCase>,
     #[command(flatten)]
@@ -27,17 +27,19 @@ pub(crate) struct Options {
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ProductionCase {
-    /// Refusals over TLS with keep-alive.
+    /// Measure refused reservation requests over TLS with keep-alive.
     Tls,
-    /// Refusals with ES256 tokens that are signed in advance and sent once.
+    /// Measure refused requests that each carry a new ES256 JWT, signed in advance.
     Jwt,
-    /// Refusals with every rate limit enabled, at thresholds that the load does not reach.
+    /// Measure refused requests with every rate limit enabled, at thresholds that the load does not reach.
     Limits,
-    /// Refusals with a new connection for each buyer.
+    /// Measure refused requests with a new connection for each buyer.
     Connection,
-    /// Refusals with all four factors, so that each buyer needs a full TLS handshake.
+    /// Measure refused requests with TLS, JWTs, rate limits and new connections, so that each buyer needs a
+    /// full TLS handshake.
     All,
-    /// Holds with all four factors, beside axum with Redis.
+    /// Measure granted requests with TLS, JWTs, rate limits and new connections, compared with an axum server
+    /// that uses Redis.
     Holds,
 }
 

@@ -1,4 +1,4 @@
-//! The result of a scenario.
+//! The results of one benchmark scenario, as text and as JSON.
 
 use harness::RunOptions;
 use serde::{Deserialize, Serialize};
@@ -11,15 +11,16 @@ pub(crate) struct Report {
     pub(crate) rows: Vec<RatioRow>,
 }
 
-/// A row of `compare table`. The type parameter is `String` if the row was parsed from JSON.
+/// A comparison of one measurement with its baseline, printed as a row by the `compare table` command. `Text`
+/// is `String` if the row was parsed from JSON.
 #[derive(Deserialize, Serialize)]
 pub(crate) struct RatioRow<Text = &'static str> {
     pub(crate) measurement: String,
-    /// The medians of both sides of the ratio, with their units.
+    /// The medians of the ratio's numerator and denominator, with their units.
     pub(crate) figures: String,
-    /// Minimum, median and maximum of the per-round ratios.
+    /// The minimum, median and maximum of the ratio over the benchmark's repeated runs.
     pub(crate) ratio: [f64; 3],
-    /// The ratio to reach, or empty.
+    /// The ratio that the benchmark should reach, or an empty string if there is no target.
     pub(crate) target: Text,
 }
 

@@ -1,4 +1,4 @@
-//! Starts clusters and baselines under equal conditions.
+//! Starts flashsale clusters, and the baseline servers that they are compared with, under equal conditions.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -12,7 +12,7 @@ use harness::{
 use crate::baselines::{Baseline, GuardOptions};
 use crate::target::{Load, ServerUnderTest};
 
-/// Enables every limit, with thresholds that the load never reaches.
+/// Settings that enable the rate and connection limits, with thresholds that the benchmark never reaches.
 const GENEROUS_LIMITS: [(&str, &str); 5] = [
     ("FLASHSALE__LIMITS__PER_IP", "1000000/s burst 1000000"),
     ("FLASHSALE__LIMITS__PER_BUYER", "1000/s burst 1000"),
@@ -29,7 +29,7 @@ pub(crate) struct CommonOptions {
     pub(crate) analysis: AnalysisOptions,
 }
 
-/// A load, and the configuration that a server needs for it.
+/// The traffic to generate, and the configuration that a server needs for it.
 #[derive(Clone)]
 pub(crate) struct LoadSetup {
     pub(crate) load: Load,
@@ -37,7 +37,8 @@ pub(crate) struct LoadSetup {
 }
 
 impl LoadSetup {
-    /// Returns a setup with the default workload, in which every attempt ends with `expected_status`.
+    /// Returns a setup with the default workload, in which every reservation request must get
+    /// `expected_status`.
     pub(crate) fn new(options: &HttpOptions, expected_status: u16) -> LoadSetup {
         let load = Load {
             workload: Workload::default(),
@@ -53,7 +54,7 @@ impl LoadSetup {
         self
     }
 
-    /// Changes the load to batches from `connections` clients.
+    /// Makes the load send batches of `size` reservation requests over `connections` connections.
     pub(crate) fn with_batches(mut self, size: usize, connections: usize) -> LoadSetup {
         (self.load.workload.batch_size, self.load.connections) = (Some(size), connections);
         self
@@ -66,8 +67,8 @@ impl LoadSetup {
         }
     }
 
-    /// Starts a cluster with additional `settings`. If the load expects holds, adds enough stock to the
-    /// sample product.
+    /// Starts a cluster with additional `settings`. If the load expects its reservations to succeed, adds
+    /// enough stock to the product that it reserves (`sample`).
     pub(crate) fn start_cluster(&self, binary: &Path, settings: &[(&str, &str)]) -> ServerProcess {
         let mut settings = settings.to_vec();
         if self.has_limits {
@@ -89,7 +90,8 @@ impl LoadSetup {
         server
     }
 
-    /// Returns a warmed-up target for a running cluster. Batch requests use the cluster's service token.
+    /// Warms up a running cluster and returns it, ready to be measured. Batch requests use the cluster's
+    /// service token.
     pub(crate) fn warm_up_target(&self, name: &'static str, cluster: Rc<ServerProcess>) -> ServerUnderTest {
         let mut load = self.load.clone();
         if load.workload.batch_size.is_some() {
@@ -98,18 +100,17 @@ impl LoadSetup {
         ServerUnderTest::warm_up(name, cluster, load)
     }
 
-    /// Starts a cluster and warms it up.
     pub(crate) fn start_cluster_target(&self, name: &'static str, binary: &Path) -> ServerUnderTest {
         self.warm_up_target(name, Rc::new(self.start_cluster(binary, &[])))
     }
 
-    /// Starts a cluster of the `--against` build, if one was given.
+    /// Starts a cluster from the binary that `--against` names for comparison, if that option was given.
     pub(crate) fn start_other_build_target(&self, options: &CommonOptions) -> Option<ServerUnderTest> {
         Some(self.start_cluster_target("against", options.analysis.against.as_ref()?))
     }
 
-    /// Starts a baseline that gets the same requests as `cluster`, presents the same certificate and returns
-    /// responses of the same length. Returns `None` if its database is not available.
+    /// Starts a baseline server that gets the same requests as `cluster`, presents the same certificate and
+    /// returns responses of the same length. Returns `None` if the baseline's database is not available.
     pub(crate) fn start_baseline_target(
         &self,
         baseline: Baseline,

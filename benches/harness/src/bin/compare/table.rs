@@ -1,6 +1,6 @@
-//! Runs scenarios and prints their rows as one Markdown table.
+//! Runs benchmark scenarios and prints their results as one Markdown table.
 //!
-//! Each scenario runs in its own process, so that a failure does not lose the other rows.
+//! Each scenario runs in its own process, so that a failing scenario does not lose the results of the others.
 
 use std::fmt::Display;
 use std::path::PathBuf;
@@ -14,8 +14,8 @@ use serde_json::json;
 
 use crate::report::RatioRow;
 
-/// The scenarios and their arguments. With these arguments the table takes about eight minutes on two cores,
-/// not counting the time to fill the clusters of `restart` with orders.
+/// The scenarios and their arguments. With these arguments, a full run takes about eight minutes on two
+/// cores. The `restart` scenario needs extra time to fill its clusters with orders first.
 const SCENARIOS: [(&str, &str); 8] = [
     ("attempts", "--rounds 21 --seconds 0.5"),
     ("holds", "--rounds 11 --seconds 1 --no-postgres"),
@@ -32,10 +32,10 @@ pub(crate) struct Options {
     /// The scenarios whose rows to measure [default: all].
     #[arg(value_parser = PossibleValuesParser::new(SCENARIOS.map(|(name, _)| name)))]
     scenarios: Vec<String>,
-    /// Path to a flashsale 0.1.0 binary, which the restart row compares with.
+    /// Path to a flashsale 0.1.0 binary, which the restart scenario compares with.
     #[arg(long, value_name = "PATH")]
     against: Option<PathBuf>,
-    /// Keep the restart row's clusters in DIR and reuse them, which saves the minutes that filling them takes.
+    /// Keep the restart scenario's cluster data in DIR and reuse it. Creating that data takes minutes.
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
     /// Run one short round of each scenario as a smoke test.
@@ -50,7 +50,7 @@ pub(crate) struct Options {
 #[derive(Deserialize)]
 struct ScenarioOutput {
     rows: Vec<RatioRow<String>>,
-    /// Baselines that could not be started.
+    /// The baselines (servers that flashsale is compared with) that could not be started.
     #[serde(default)]
     missing: Vec<String>,
 }

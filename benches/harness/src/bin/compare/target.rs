@@ -1,4 +1,4 @@
-//! A server under test and its measurements.
+//! Puts a server under a load of reservation requests, and measures its throughput, latency and CPU time.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -10,16 +10,16 @@ use harness::{
 };
 use serde_json::{Value, json};
 
-/// After its warm-up, a server must return only the expected status in one of at most this many short runs.
+/// After the warm-up, short runs repeat until one returns only the expected status. This limits their number.
 const SETTLE_RUNS_MAX: usize = 20;
 const SETTLE_RUN_DURATION: Duration = Duration::from_millis(100);
 
-/// A closed-loop load.
+/// A closed-loop load: each connection sends its next request when the previous response arrives.
 #[derive(Clone)]
 pub(crate) struct Load {
     pub(crate) workload: Workload,
     pub(crate) connections: usize,
-    /// The status that every attempt must have.
+    /// The HTTP status that every reservation request must get.
     pub(crate) expected_status: u16,
     pub(crate) round_duration: Duration,
 }
@@ -33,8 +33,8 @@ pub(crate) struct ServerUnderTest {
     pub(crate) profile: Option<CpuProfile>,
 }
 
-/// The results of one round. `rate` is in attempts per second, latencies are in microseconds per request, and
-/// CPU times are in microseconds per attempt.
+/// The results of one measurement round. An attempt is one reservation request. Latencies are per HTTP
+/// request, and CPU times are per attempt.
 pub(crate) struct RoundResult {
     pub(crate) attempts_per_second: f64,
     pub(crate) p50_us: f64,
@@ -52,8 +52,8 @@ impl RoundResult {
 }
 
 impl ServerUnderTest {
-    /// Applies unmeasured load for the length of a round, and until every attempt has the expected status.
-    /// This sells out the sample product unless stock was added.
+    /// Applies unmeasured load for the length of a round, and then until every request gets the expected
+    /// status. If the load expects refusals, this step sells out the product that the clients reserve.
     pub(crate) fn warm_up(name: &'static str, server: Rc<ServerProcess>, load: Load) -> ServerUnderTest {
         let target = ServerUnderTest { name, server, load, rounds: Vec::new(), profile: None };
         let Load { workload, expected_status, round_duration, .. } = &target.load;
@@ -97,8 +97,8 @@ impl ServerUnderTest {
         for (before, after) in before.iter().zip(after) {
             let mut process_micros = 0.0;
             for (group, nanos) in after {
-                // The CPU time of a thread that exits moves to the "rest" group, so a group's time can
-                // decrease.
+                // When a thread exits, its CPU time is counted under the catch-all group "rest". A group's
+                // time can therefore decrease, so subtract as floats.
                 let before = before.get(group).copied().unwrap_or(0);
                 let micros = (nanos as f64 - before as f64) / 1e3 / requests;
                 process_micros += micros;

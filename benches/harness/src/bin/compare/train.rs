@@ -1,6 +1,7 @@
 //! Runs a representative mix of loads for profile-guided optimization.
 //!
-//! An instrumented process writes its profile when it exits normally, which every server here does.
+//! An instrumented process writes its profile only if it exits normally, so every server here is stopped
+//! gracefully.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -24,7 +25,7 @@ pub(crate) struct Options {
     /// Shorten every load, as a smoke test.
     #[arg(long)]
     quick: bool,
-    /// Exercise only the server.
+    /// Exercise only flashsale, not the baseline servers that it is compared with.
     #[arg(long)]
     no_baselines: bool,
 }

@@ -1,5 +1,5 @@
-//! The model of the order archive. An archived order leaves the model's maps, so commands do not find it, but
-//! it still counts as sold.
+//! Order archiving in the reference model that tests compare the engine with. An archived order is removed
+//! from `ModelShard::orders`, so commands no longer find it. Its units still count as sold.
 
 use std::collections::BTreeMap;
 
@@ -20,8 +20,8 @@ pub(crate) struct Archive {
     pub(crate) files: BTreeMap<u64, ArchiveFileId>,
     /// The orders by file number and position.
     pub(crate) orders: BTreeMap<(u64, u16), ArchivedRecord>,
-    /// For each prepared `ArchiveOrders` command, by its digest: a description of its orders at the time of
-    /// preparation.
+    /// Maps the digest of each `ArchiveOrders` command to a description of its orders, taken when the test
+    /// built the command. The model refuses the command if the orders have changed since then.
     pub(crate) prepared_commands: BTreeMap<u64, String>,
 }
 
@@ -29,13 +29,13 @@ pub(crate) struct ArchivedRecord {
     pub(crate) order: Order,
     pub(crate) refunds: Vec<(RefundId, Refund)>,
     pub(crate) view: OrderView,
-    /// Whether the order counts against group limits. True if, when it was archived, a product of the group
-    /// had a group limit or could still be given one.
+    /// Whether the order counts against the per-buyer limits of its product group. This is decided when the
+    /// order is archived: it counts if a product in the group has such a limit or can still be given one.
     pub(crate) counts_in_group: bool,
 }
 
 impl ModelShard {
-    /// Returns whether an order can leave memory: nothing about it is in progress or needs an operator.
+    /// Returns whether an order can be archived: nothing about it is in progress or needs an operator.
     pub(crate) fn is_archivable(&self, id: OrderId) -> bool {
         let Some(order) = self.orders.get(&id) else { return false };
         let is_finished = |refund: &Refund| {

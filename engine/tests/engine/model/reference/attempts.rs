@@ -1,4 +1,5 @@
-//! Reservation requests ("attempts"), with or without a payment.
+//! Checks and applies reservation requests in the reference model, a simple reimplementation of a shard that
+//! tests compare with the real one.
 
 use engine::command::Reserve;
 use engine::saga::PaymentParams;
@@ -108,8 +109,8 @@ impl ModelShard {
         }
     }
 
-    /// Holds the units, then starts the payment if there is one. A product without payment is ordered
-    /// immediately.
+    /// Reserves the units, then starts the payment if the request has payment parameters. If the product
+    /// needs no payment, the reservation becomes an order immediately.
     pub(crate) fn reserve(&mut self, reserve: &Reserve, has_payment_params: bool) -> CommandSuccess {
         let id = reserve.reservation;
         let terms = &self.products[&reserve.product].terms;

@@ -1,4 +1,5 @@
-//! Validates and executes a command in the model.
+//! Validates and executes commands in the reference model, the simple shard implementation that tests compare
+//! with the engine.
 
 use engine::command::{AdjustStock, ChangeStock, StatusChange, StockChange};
 use engine::saga::{PaymentOptions, PaymentTaskReport, ProviderResult};
@@ -14,10 +15,11 @@ use super::products::hold_ms_max;
 use super::records::{DAY_MS, PaymentAttempt};
 use super::refusals::Refusals;
 
-/// A command with its batch time, state machine version, idempotency key and deadline.
+/// A command with the timestamp and state machine version of its log entry, its idempotency key and its
+/// deadline.
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
-    /// The batch time. The shard's clock does not go back if this time is in the past.
+    /// The timestamp of the log entry. The shard's clock does not go back if this time is in the past.
     pub(crate) now: UnixMillis,
     pub(crate) state_machine_version: u16,
     pub(crate) command: Command,
@@ -218,9 +220,9 @@ impl ModelShard {
         id.map_or(done, |id| CommandSuccess::Reservation(Box::new(self.reservation_view(id))))
     }
 
-    /// Returns the response to an executed command: the object's current view. The exception is a
-    /// cancellation, whose response always shows an earlier payment as declined, regardless of later provider
-    /// results.
+    /// Returns the response to an executed command, which shows the current state of the affected object.
+    /// There is one exception: if a cancelled reservation had a payment, the response always shows the
+    /// payment as declined, whatever the payment provider reports later.
     fn response(&self, done: &CommandSuccess) -> ShardResponse {
         match done {
             CommandSuccess::Internal => ShardResponse::Empty,

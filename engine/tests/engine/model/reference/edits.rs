@@ -1,4 +1,4 @@
-//! Edits of held reservations.
+//! Validates and applies edits of unpaid reservations (holds) in the reference model.
 
 use std::collections::BTreeMap;
 
@@ -45,7 +45,7 @@ impl ModelShard {
         let mode = self.products[&hold.product].terms.payment_mode;
         let (total, limits) =
             (total_after_edit(hold, edit), edit.provider_limits.filter(|_| mode == PaymentMode::Provider));
-        // The provider's limits do not block an edit that keeps the total.
+        // The payment provider's amount limits apply only if the edit changes the total.
         let is_valid = u64::try_from(total).is_ok_and(|total| {
             total == hold.price.amount
                 || limits.is_none_or(|limits| {

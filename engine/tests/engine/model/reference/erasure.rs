@@ -1,4 +1,5 @@
-//! The model of the erasure of a buyer's personal data.
+//! Erases a buyer's personal data in the reference model, the simple shard implementation that tests compare
+//! with the real one.
 
 use engine::view::{CaptureStatus, RefundStatus};
 use engine::{
@@ -63,7 +64,7 @@ impl ModelShard {
         self.archive.generation += 1;
     }
 
-    /// Returns whether the state needs the buyer's id for any purpose.
+    /// Returns whether the model shard still needs the buyer's id for any purpose.
     pub(crate) fn references_buyer(&self, buyer: &BuyerId) -> bool {
         let mut responses = self.idempotency_records.iter().filter_map(|record| match &record.response {
             ShardResponse::Order(view) => Some(&view.buyer),

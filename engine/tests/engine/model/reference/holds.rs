@@ -1,4 +1,5 @@
-//! Commands on a hold (an unpaid reservation): cancellation, payment and order creation.
+//! The reference model's commands on a hold (an unpaid reservation): cancellation, payment and order
+//! creation. Tests compare the real engine with this model.
 
 use engine::command::{AbandonCheckout, AbandonPayment, Cancel, Checkout, Confirm, Pay};
 use engine::saga::PaymentParams;
@@ -107,8 +108,9 @@ impl ModelShard {
         self.reservations.get(&id).filter(|reservation| buyer.is_none_or(|buyer| *buyer == reservation.buyer))
     }
 
-    /// Refuses an external payment if the reservation has had a provider payment attempt, or is held for a
-    /// provider-paid product.
+    /// Checks that the shop may collect the payment itself (an external payment). Refuses if a payment
+    /// through the provider was already attempted, or if the reservation is `Held` and its product must be
+    /// paid through the provider.
     fn check_external_payment(&self, reservation: &Reservation, refusals: &mut Refusals) {
         if !reservation.status.is_live() {
             return;

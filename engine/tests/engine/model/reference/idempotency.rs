@@ -1,4 +1,5 @@
-//! Idempotency records: the result of a request with a key is replayed for a day.
+//! Idempotency records in the simple model of a shard that tests compare the engine with. For one day, a
+//! retry with the same idempotency key gets the recorded result.
 
 use engine::{AccountName, BuyerId, Command, CommandSuccess, IdempotencyScope, ShardResponse};
 
@@ -18,8 +19,8 @@ impl ModelShard {
         buyer.is_erased() || records.count() < IDEMPOTENCY_KEYS_PER_BUYER
     }
 
-    /// Records a result under its key. If the buyer is at the key limit, the result is not recorded: commands
-    /// that end or confirm a hold still execute at the limit.
+    /// Records a result under its idempotency key, unless the buyer has reached the key limit. That case
+    /// occurs because commands that end or confirm a reservation still execute at the limit.
     pub(crate) fn record_result(
         &mut self,
         scope: &IdempotencyScope,
@@ -80,8 +81,8 @@ pub(crate) fn reservation_of(done: &CommandSuccess) -> Option<engine::Reservatio
     }
 }
 
-/// Returns a request's canonical form, without the fields that the gateway adds: generated ids, and the
-/// provider's account and limits.
+/// Returns a form of the request for comparing retries. It omits the fields that the HTTP gateway adds:
+/// generated ids, the payment provider account and the provider's amount limits.
 pub(crate) fn canonical_request(command: &Command) -> String {
     let placeholder_account = || AccountName::new("any").expect("well formed");
     let mut command = command.clone();

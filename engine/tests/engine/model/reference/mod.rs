@@ -1,9 +1,9 @@
-//! The reference model: the documented behaviour, implemented with plain maps and lists.
+//! A simple implementation of the engine's documented behaviour, which tests compare with the real engine.
 //!
-//! It follows `docs/api.md` and the documentation of the engine's public types, and shares only those types
-//! with the engine. It caches nothing: stock, per-buyer limits and refunded amounts are recounted on every
-//! use, deadlines are found by a full scan, and every refusal that applies is collected before one is chosen.
-//! The model trades speed for obvious correctness.
+//! This model follows `docs/api.md` and the documentation of the engine's public types, and shares only those
+//! types with the engine. It uses plain maps and lists, and trades speed for obvious correctness. Stock,
+//! per-buyer limits and refunded amounts are recounted on every use. Deadlines are found by a full scan. To
+//! refuse a command, the model collects every reason that applies and then chooses one.
 
 mod archive;
 mod attempts;

@@ -1,4 +1,5 @@
-//! The model's state and the quantities derived from it.
+//! The state of the reference model that tests compare the engine with, and the quantities derived from that
+//! state.
 
 use std::collections::BTreeMap;
 
@@ -10,11 +11,9 @@ use super::archive::Archive;
 use super::records::{IdempotencyRecord, Order, Product, Refund, Reservation};
 use super::waiting_lists::WaitingLists;
 
-/// The model of one shard.
 #[derive(Default)]
 pub(crate) struct ModelShard {
     pub(crate) is_initialized: bool,
-    /// Whether version 2 of the state machine's rules is active.
     pub(crate) is_state_machine_v2: bool,
     pub(crate) now: UnixMillis,
     pub(crate) products: BTreeMap<ProductId, Product>,
@@ -24,15 +23,15 @@ pub(crate) struct ModelShard {
     pub(crate) archive: Archive,
     pub(crate) idempotency_records: Vec<IdempotencyRecord>,
     pub(crate) provider_cursors: BTreeMap<AccountName, UnixMillis>,
-    /// The opaque compare-and-set value that the shard stores for the node.
+    /// Opaque bytes that the shard stores on behalf of the server, which updates them by compare-and-set.
     pub(crate) node_register: CasRegister,
     /// The queues, waitlists and draws (lotteries).
     pub(crate) waiting_lists: WaitingLists,
-    /// The engine's events for the current batch. The model copies from them only the ids that it cannot
-    /// predict: the ids of refunds made directly at the provider, and of the reservations and orders created
-    /// for waitlist offers and lottery wins.
+    /// The events that the real engine emitted for the current batch of commands. The model copies from them
+    /// only the ids that it cannot predict. These are the ids of refunds made directly at the payment
+    /// provider, and of the reservations and orders created for waitlisted buyers and lottery winners.
     pub(crate) engine_events: Vec<EventPayload>,
-    /// Labels of the edge cases reached since the coverage counter last drained this list.
+    /// Labels of the edge cases that were reached. The test drains this list to measure its coverage.
     pub(crate) edge_cases: Vec<String>,
 }
 
@@ -61,8 +60,8 @@ impl ModelShard {
             .expect("held and sold units never exceed the total")
     }
 
-    /// Returns the units of the matching products that a buyer holds or has bought, excluding restocked
-    /// units.
+    /// Returns the units that a buyer holds or has bought, over the products that `includes` accepts. Units
+    /// that were put back on sale do not count.
     pub(crate) fn buyer_units(&self, buyer: &BuyerId, includes: impl Fn(&ProductId) -> bool) -> u64 {
         let live = self.reservations.values().filter(|reservation| reservation.status.is_live());
         let held = live
@@ -74,7 +73,7 @@ impl ModelShard {
         held.chain(sold.map(Order::kept_units)).map(u64::from).sum()
     }
 
-    /// Returns a buyer's live reservations of the matching products.
+    /// Returns a buyer's live reservations of the products that `includes` accepts.
     pub(crate) fn live_reservations(
         &self,
         buyer: &BuyerId,
@@ -104,8 +103,8 @@ impl ModelShard {
 
     pub(crate) fn order_status(&self, id: OrderId) -> OrderStatus {
         let (order, refunded) = (&self.orders[&id], self.refunded_amount(id));
-        // Any successful refund marks a free order as refunded for good: there is no money for a bank to
-        // return.
+        // A free order stays refunded once any of its refunds has succeeded. A bank can make a refund fail
+        // later by sending the money back, but a free order has no money to send back.
         let mut succeeded = self.refunds.values().filter(|refund| refund.order == id && refund.has_succeeded);
         let was_free_and_refunded = order.price.amount == 0 && succeeded.next().is_some();
         match refunded {

@@ -1,4 +1,5 @@
-//! Operator commands on products.
+//! The reference model's version of the commands that create and change products. Each `check_*` method
+//! collects every reason to refuse a command.
 
 use engine::command::{ChangeGroup, ChangeStock, PutProduct, SaveProduct, StockChange};
 use engine::view::{Adjustment, GroupSummary};
@@ -62,8 +63,8 @@ impl ModelShard {
         );
     }
 
-    /// Returns, for each product of the group, the `PutProduct` that applies the change, or `None` if the
-    /// product is archived.
+    /// Returns one item for each product in the product group `command.group`: the `PutProduct` that applies
+    /// the change, or `None` if the product is archived.
     fn group_puts(&self, command: &ChangeGroup) -> Vec<Option<PutProduct>> {
         let members = self.products.iter().filter(|(id, _)| id.group() == &*command.group);
         let put = |(id, product): (&ProductId, &Product)| {
@@ -202,12 +203,12 @@ impl ModelShard {
     }
 }
 
-/// Returns the longest hold in milliseconds.
+/// Returns the longest time for which a reservation may hold its units.
 pub(crate) fn hold_ms_max(mode: PaymentMode) -> u64 {
     if mode == PaymentMode::External { 14 * DAY_MS } else { DAY_MS }
 }
 
-/// Returns the invalid fields in order of precedence.
+/// Returns the invalid fields. The field that a refusal must name comes first.
 fn invalid_fields(terms: &SaleTerms) -> Vec<InvalidField> {
     let (shortest, longest) = (DurationMillis(1_000), DurationMillis(hold_ms_max(terms.payment_mode)));
     let checks = [

@@ -1,4 +1,5 @@
-//! The model's records, and the durations that their deadlines depend on.
+//! The records of the reference model that tests compare with the engine, and the durations behind their
+//! deadlines.
 
 use engine::view::{CaptureStatus, Dispute, PaymentError, PaymentStatus, RefundStatus, ReservationStatus};
 use engine::{
@@ -7,17 +8,16 @@ use engine::{
     ReservationId, SaleTerms, ShardResponse, ShopReference, Sku, UnixMillis,
 };
 
-// Durations are in milliseconds.
-
-/// The retention period of idempotency records and final reservations.
+/// How long idempotency records and finished reservations are kept.
 pub(crate) const DAY_MS: u64 = 24 * 3_600_000;
 /// How long a started payment may continue after its hold expires.
 pub(crate) const PAYMENT_GRACE_MS: u64 = 15 * 60_000;
 /// How long a payment may take after its first request to the provider.
 pub(crate) const PAYMENT_WINDOW_MS: u64 = 120_000;
-/// How long after its deadline a payment waits for the last check of its intent.
+/// Extra time after a payment's deadline for one last check of whether the provider authorized the payment.
 const FINAL_CHECK_GRACE_MS: u64 = 30_000;
-/// How long a succeeded compensating refund is polled, in case the bank returns it.
+/// How long a successful refund of a payment without an order is still polled. The buyer's bank can still
+/// reject the refund.
 pub(crate) const REFUND_RECHECK_PERIOD_MS: u64 = 30 * DAY_MS;
 
 pub(crate) fn add_millis(at: UnixMillis, millis: u64) -> UnixMillis {
@@ -42,7 +42,7 @@ pub(crate) struct Reservation {
     pub(crate) quantity: u32,
     pub(crate) unit_price: u64,
     pub(crate) charges: Option<Vec<ChargeLine>>,
-    /// The total.
+    /// The total price, including `charges`.
     pub(crate) price: Money,
     pub(crate) is_edited: bool,
     pub(crate) metadata: Metadata,
@@ -53,7 +53,7 @@ pub(crate) struct Reservation {
     pub(crate) order: Option<OrderId>,
     pub(crate) attempts: Vec<PaymentAttempt>,
     pub(crate) recent_event_ids: Vec<ProviderEventId>,
-    /// The time at which a final reservation is purged.
+    /// The time at which the reservation is purged, once its status is final.
     pub(crate) retained_until: UnixMillis,
 }
 
@@ -73,9 +73,9 @@ pub(crate) struct Order {
     /// The quantities of the order's returns.
     pub(crate) return_quantities: Vec<u32>,
     pub(crate) disputes: Vec<Dispute>,
-    /// The number of requests to read the payment, and how many of those requests had been made before the
-    /// last reported read.
+    /// The number of requests to read the order's payment from the payment provider.
     pub(crate) syncs_requested: u64,
+    /// How many of those requests had been made before the last reported read.
     pub(crate) syncs_covered: u64,
     pub(crate) recent_event_ids: Vec<ProviderEventId>,
     pub(crate) payment: OrderPayment,
@@ -119,9 +119,9 @@ pub(crate) struct Refund {
     /// that less remains, which reduces `amount`.
     pub(crate) requested_remainder: Option<u64>,
     pub(crate) recent_event_ids: Vec<ProviderEventId>,
-    /// The number of provider events received, and how many of them had arrived before the last reported
-    /// poll.
+    /// The number of webhook events received from the payment provider about this refund.
     pub(crate) events_received: u64,
+    /// How many of those events had arrived before the last reported poll of the refund.
     pub(crate) events_polled: u64,
     pub(crate) amount: u64,
     pub(crate) restock: bool,
@@ -162,7 +162,8 @@ pub(crate) struct IdempotencyRecord {
     /// The request in canonical form.
     pub(crate) request: String,
     pub(crate) recorded_at: UnixMillis,
-    /// The buyer whose key limit the record counts against, or `None` for an operator's request.
+    /// The buyer whose limit on idempotency keys this record counts against, or `None` for an operator's
+    /// request.
     pub(crate) buyer: Option<BuyerId>,
     pub(crate) success: CommandSuccess,
     pub(crate) response: ShardResponse,
@@ -174,7 +175,7 @@ impl IdempotencyRecord {
     }
 }
 
-/// The stage of a payment attempt: a row of the table in `engine/src/shard/saga/mod.rs`.
+/// The stage of a payment attempt. The table in `engine/src/shard/saga/mod.rs` describes each stage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum PaymentStage {
     Queued,
@@ -202,21 +203,22 @@ impl PaymentStage {
 pub(crate) struct PaymentAttempt {
     pub(crate) stage: PaymentStage,
     pub(crate) order: OrderId,
-    /// The total to charge. Version 1 of the state machine's rules does not store it.
+    /// The total to charge. State machine version 1 does not store it.
     pub(crate) amount: Option<u64>,
-    /// The time that the buyer has to authorize the payment, if `StartedWithWindow` reported it.
+    /// The time that the buyer has to authorize the payment. `None` means [`PAYMENT_WINDOW_MS`].
     pub(crate) authorization_window_ms: Option<u64>,
     pub(crate) started_at: Option<UnixMillis>,
     pub(crate) intent: Option<IntentId>,
     pub(crate) next_action: Option<NextAction>,
     pub(crate) error: Option<PaymentError>,
-    /// The provider's id of the compensating refund.
+    /// The provider's id of the refund that pays back this attempt, if the attempt took money without
+    /// creating an order.
     pub(crate) compensating_refund_id: Option<ProviderRefundId>,
     /// The time at which the compensating refund succeeded.
     pub(crate) compensated_at: UnixMillis,
-    /// The number of provider events received, and how many of them had arrived before the last reported
-    /// poll.
+    /// The number of webhook events received from the payment provider about this attempt.
     pub(crate) events_received: u64,
+    /// How many of those events had arrived before the last reported poll of the payment.
     pub(crate) events_polled: u64,
 }
 

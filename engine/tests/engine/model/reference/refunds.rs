@@ -1,4 +1,4 @@
-//! Refunds.
+//! Refund handling in the reference model, a simple shard implementation that tests compare with the engine.
 
 use engine::command::Refund as RefundCommand;
 use engine::saga::{PaymentTaskReport, ProviderResult};
@@ -26,7 +26,8 @@ impl ModelShard {
         refusals.add_if(cannot_restock, Refusal::Invalid(InvalidField::Restock));
     }
 
-    /// Records a refund: as pending if the order was paid through the provider, and otherwise as succeeded.
+    /// Records a refund. It is pending if the order was paid through the payment provider. Otherwise it
+    /// succeeds immediately.
     pub(crate) fn create_refund(&mut self, command: &RefundCommand) -> CommandSuccess {
         let amount = self.refund_amount(command);
         let order = self.orders.get_mut(&command.order).expect("existence was checked earlier");
@@ -143,7 +144,7 @@ impl ModelShard {
     }
 }
 
-/// Returns the order's capture status if the report names the payment attempt that paid for it.
+/// Returns the order's capture status if `report` is about the payment attempt that paid for the order.
 pub(crate) fn matching_capture(order: &Order, report: &PaymentTaskReport) -> Option<CaptureStatus> {
     match order.payment {
         OrderPayment::Provider { attempt, capture, .. } => {

@@ -1,4 +1,4 @@
-//! Selects the refusal with the highest documented precedence.
+//! Selects the refusal that the reference model expects when a command is refused for several reasons.
 
 use engine::Refusal;
 
@@ -21,7 +21,7 @@ impl Refusals {
         self.0.is_empty()
     }
 
-    /// Returns the first refusal in the order of the codes in `docs/api.md`. Ties go to the one added first.
+    /// Returns the refusal whose error code is listed first in `docs/api.md`. Ties go to the one added first.
     pub(crate) fn highest_precedence(self) -> Option<Refusal> {
         self.0.into_iter().min_by_key(rank)
     }

@@ -1,4 +1,5 @@
-//! Task reports on payment attempts, and provider events.
+//! The part of the tests' reference model that handles input from the payment provider: the reported results
+//! of calls to the provider, and the provider's webhook events.
 
 use engine::command::ProviderEvent;
 use engine::saga::{PaymentTaskReport, ProviderResult};
@@ -127,7 +128,8 @@ impl ModelShard {
         reservation.status == ReservationStatus::Paying && reservation.attempts.len() == usize::from(attempt)
     }
 
-    /// Returns the reservation to `held`, or expires it if its hold has run out.
+    /// Returns the reservation to `Held`, or expires it if its expiry time has passed. Does nothing unless
+    /// the reservation is waiting for this payment attempt.
     pub(crate) fn revert_to_held_or_expire(&mut self, id: ReservationId, attempt: u8) {
         if !self.is_waiting_for_attempt(id, attempt) {
             return;
@@ -200,7 +202,8 @@ impl ModelShard {
         refusals.add_if(!exists, Refusal::NotFound);
     }
 
-    /// Counts each distinct event against its payment attempt, which then needs a poll.
+    /// Records a webhook event, unless it is a duplicate. An event about a payment raises the event count of
+    /// that payment attempt, so that the provider is polled for the attempt's status.
     pub(crate) fn apply_provider_event(&mut self, provider_event: &ProviderEvent) {
         if let Some(refund) = provider_event.refund {
             return self.apply_refund_event(refund, &provider_event.event);
@@ -218,9 +221,9 @@ impl ModelShard {
         reservation.attempts[matching_index.unwrap_or(last)].events_received += 1;
     }
 
-    /// Records a webhook event about a refund. A new event triggers a sync (a read of the order's payment
-    /// from the provider) if the provider refused the refund, or if the payment may have changed at the
-    /// provider.
+    /// Records a webhook event about a refund. A new event also requests that the order's payment be read
+    /// again from the provider, in two cases: the provider refused the refund, or the payment may have
+    /// changed at the provider.
     fn apply_refund_event(&mut self, id: RefundId, event: &ProviderEventId) {
         let refund = self.refunds.get_mut(&id).expect("existence was checked earlier");
         let (order_id, order) = (refund.order, &self.orders[&refund.order]);

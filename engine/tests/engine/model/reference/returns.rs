@@ -1,4 +1,5 @@
-//! The model of returns, which put some units of an order back on sale without a refund.
+//! Implements returns in the reference model that tests compare the engine with. A return puts some units of
+//! an order back on sale without a refund.
 
 use engine::command::ReturnUnits;
 use engine::view::{CaptureStatus, ReturnView};

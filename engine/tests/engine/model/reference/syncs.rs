@@ -1,4 +1,5 @@
-//! Reads of an order's payment at the provider (syncs): the requests for them, and their reports.
+//! Models payment syncs in the reference model. A sync reads an order's captured amount, refunds and disputes
+//! from the payment provider. Commands request a sync, and a later report delivers what it read.
 
 use engine::command::PaymentChanged;
 use engine::saga::{ObservedPayment, ObservedRefund, PaymentTaskReport};
@@ -11,7 +12,7 @@ use super::refunds::matching_capture;
 use super::refusals::Refusals;
 use super::reports::insert_recent_event;
 
-/// A refund and its id. An outside refund (made directly at the provider) has no id until it is recorded.
+/// A refund and its id. A refund made directly at the provider has no id until a sync records it.
 type SyncedRefund = (Option<RefundId>, Refund);
 
 impl ModelShard {
@@ -23,7 +24,7 @@ impl ModelShard {
         self.order_mut(order).syncs_requested += u64::from(self.is_state_machine_v2);
     }
 
-    /// Returns the orders that wait for a read, each with the number of its latest request.
+    /// Returns the orders that wait for a sync, each with the number of syncs requested for it so far.
     pub(crate) fn pending_syncs(&self) -> Vec<(OrderId, u64)> {
         let captured = self.orders.iter().filter(|(_, order)| order.capture() == CaptureStatus::Captured);
         let pending = captured.filter(|(_, order)| order.syncs_requested > order.syncs_covered);
@@ -90,7 +91,8 @@ impl ModelShard {
         let order = self.order_mut(payment.order);
         order.paid_amount = payment.captured_amount.min(order.price.amount);
         order.syncs_covered = report.last_seen_event.min(order.syncs_requested);
-        // Request another read: a read that is still under way may have started before the refund failed.
+        // Request another sync, because a sync that is still under way may have started before the refund
+        // failed.
         order.syncs_requested += u64::from(has_new_failure && order.syncs_covered < order.syncs_requested);
         for dispute in &payment.disputes {
             match order.disputes.iter_mut().find(|recorded| recorded.id == dispute.id) {
@@ -103,7 +105,7 @@ impl ModelShard {
         self.restock_if_due(payment.order);
     }
 
-    /// Returns all refunds of the order as they are after the read.
+    /// Returns all refunds of the order as they will be once the sync's report is applied.
     fn synced_refunds(&self, report: &PaymentTaskReport, payment: &ObservedPayment) -> Vec<SyncedRefund> {
         let covers_all_requests = report.last_seen_event >= self.orders[&payment.order].syncs_requested;
         let recorded = self.refunds.iter().filter(|(_, refund)| refund.order == payment.order);
@@ -111,8 +113,9 @@ impl ModelShard {
             recorded.map(|(&id, refund)| (Some(id), refund.clone())).collect();
         for observed in &payment.refunds {
             let has_provider_id = |refund: &Refund| refund.provider_id.as_ref() == Some(&observed.id);
-            // This read is newer than any recorded failure. If it shows the provider's refund as not failed,
-            // the recorded failure belongs to a different request, so unlink the two.
+            // If the sync started after the latest sync request, it is newer than any recorded refund
+            // failure. If it shows this provider refund as not failed, the recorded failure belongs to a
+            // different refund request, so remove the provider's id from the failed refund.
             if covers_all_requests && observed.status != RefundStatus::Failed {
                 let own =
                     refunds.iter_mut().map(|(_, refund)| refund).filter(|refund| !refund.is_made_at_provider);
@@ -138,8 +141,8 @@ impl ModelShard {
         refunds
     }
 
-    /// Returns the id that the engine published for a new outside refund, or a default id if the engine
-    /// published no such refund.
+    /// Returns the id that the engine's events gave to a newly discovered refund that was made directly at
+    /// the provider. Returns a default id if there is no such event.
     fn outside_refund_id(&self, refund: &Refund) -> RefundId {
         let mut new = self.engine_events.iter().filter_map(|payload| match payload {
             EventPayload::Refund(view) if !self.refunds.contains_key(&view.id) => Some(view),
@@ -150,7 +153,8 @@ impl ModelShard {
     }
 }
 
-/// Copies the provider's values to a refund. The status only advances: pending, succeeded, failed.
+/// Copies the provider's values to a refund. The status only moves forward in the order pending, succeeded,
+/// failed.
 fn update_from_observed(refund: &mut Refund, observed: &ObservedRefund) {
     let statuses = [RefundStatus::Pending, RefundStatus::Succeeded, RefundStatus::Failed];
     let rank = |status| statuses.iter().position(|&known| known == status);
@@ -161,7 +165,7 @@ fn update_from_observed(refund: &mut Refund, observed: &ObservedRefund) {
     }
 }
 
-/// Returns the coverage label for a read's change to a recorded refund.
+/// Describes how a sync changed a recorded refund, for the test's statistics on which edge cases it reached.
 fn change_label(old: &Refund, new: &Refund) -> Option<String> {
     let labels = [
         (old.amount != new.amount, "changes the amount of a refund".into()),

@@ -1,4 +1,4 @@
-//! Timeouts and retention.
+//! Advances time in the engine's reference model: fires timeouts and purges expired records.
 
 use engine::view::{PaymentError, ReservationStatus};
 use engine::{ReservationId, UnixMillis};
@@ -81,7 +81,7 @@ impl ModelShard {
     }
 }
 
-/// Returns whether a payment attempt can still change, which keeps its reservation from being purged.
+/// Returns whether a payment attempt can still change. A reservation with such an attempt is not purged.
 fn may_change(payment: &PaymentAttempt, now: UnixMillis) -> bool {
     let refund_may_fail = payment.compensating_refund_id.is_some()
         && now < add_millis(payment.compensated_at, REFUND_RECHECK_PERIOD_MS);

@@ -1,4 +1,5 @@
-//! The payment attempt transition table of `engine/src/shard/saga/mod.rs`, with one function per row.
+//! The reference model's state machine for a payment attempt: how each result from the payment provider
+//! changes the attempt's stage. It follows the table in `engine/src/shard/saga/mod.rs`.
 
 use engine::saga::ProviderResult;
 use engine::view::PaymentError;
@@ -15,18 +16,18 @@ pub(crate) enum Transition {
     Unchanged,
     /// Only the attempt's stage changes.
     ToStage(PaymentStage),
-    /// The intent is recorded.
+    /// The id of the provider's payment intent is recorded.
     Created(IntentId),
-    /// The attempt fails, and a reservation that waits for it leaves `paying`.
+    /// The attempt fails. If the reservation is waiting for this attempt, it returns to `held` or expires.
     Fail(PaymentStage, Option<PaymentError>),
     /// The order is created. If that is impossible, the payment is undone.
     CreateOrder(PaymentStage),
     Captured,
-    /// The attempt starts cancelling. This is valid only once its deadline has passed.
+    /// The attempt starts cancelling. This is valid only after the deadline for authorizing the payment.
     TimedOut,
     /// The capture failed, so the order is cancelled.
     CaptureFailed(PaymentStage, DeclineCode),
-    /// The compensating refund is recorded.
+    /// The id of the compensating refund is recorded. That refund returns a charge that has no order.
     CompensationCreated(ProviderRefundId),
     Compensated,
     /// The compensating refund failed, so a new refund is needed.
@@ -159,8 +160,8 @@ fn from_compensating(payment: &PaymentAttempt, result: &ProviderResult) -> Trans
     }
 }
 
-/// Handles a closed attempt. If it has no recorded intent, nothing was ever confirmed, so every result is
-/// refused.
+/// Handles a closed attempt. If the attempt has no recorded intent, no payment was ever confirmed at the
+/// provider, so every result is refused.
 fn from_closed(payment: &PaymentAttempt, result: &ProviderResult) -> Transition {
     match result {
         _ if payment.intent.is_none() => Transition::Refused,

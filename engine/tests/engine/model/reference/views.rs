@@ -1,4 +1,5 @@
-//! Client-visible views. The stock version is always 0, because the documentation only promises that it
+//! Builds the views that the reference model expects the engine to return to clients. The model always
+//! reports `Stock::version` as 0, because the documentation promises no exact value, only that the version
 //! increases.
 
 use engine::view::{

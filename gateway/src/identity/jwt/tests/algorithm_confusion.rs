@@ -1,4 +1,5 @@
-//! Algorithm confusion: a key is used only with its own algorithm, regardless of the token's header.
+//! Tests the defence against JWT algorithm confusion. A key must be used only with its own algorithm,
+//! whatever the token's header says.
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -16,7 +17,7 @@ fn public_key_encodings() -> Vec<Vec<u8>> {
     for pem in [RSA_PEM, P256_PEM, ED25519_PEM] {
         let body: String = pem.lines().filter(|line| !line.starts_with('-')).collect();
         let der = STANDARD.decode(&body).expect("base 64");
-        // The raw key, without the SPKI prefix.
+        // The raw key is at the end of the DER encoding, so try each likely key length.
         let raw = [32, 64, 65].map(|length| der[der.len().saturating_sub(length)..].to_vec());
         encodings.extend([
             pem.as_bytes().to_vec(),
@@ -111,7 +112,6 @@ fn embedded_jwk_is_ignored() {
 
 #[test]
 fn kid_selects_key() {
-    // Two secrets, selected by `kid`.
     let symmetric_jwk = |kid: &str, secret: &str| {
         let secret = URL_SAFE_NO_PAD.encode(secret);
         json!({ "kty": "oct", "kid": kid, "k": secret })

@@ -1,4 +1,4 @@
-//! Required claims.
+//! Tests the rules that a JWT's claims must meet, such as `is_anonymous != true`.
 
 use proptest::prelude::*;
 use serde_json::{Value, json};

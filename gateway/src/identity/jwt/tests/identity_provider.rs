@@ -10,7 +10,7 @@ use ring::signature::{
 };
 use serde_json::{Value, json};
 
-/// The public keys, each with a `kid`.
+/// This provider's public keys as a JSON Web Key Set. Each key has a `kid`.
 pub(super) const JWKS: &str = include_str!("keys/jwks.json");
 /// The same keys in PEM, without a `kid`.
 pub(super) const RSA_PEM: &str = include_str!("keys/rsa.pem");

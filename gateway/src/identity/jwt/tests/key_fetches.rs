@@ -1,5 +1,5 @@
-//! Keys that are fetched from an identity provider: when fetches happen, and which error a missing key
-//! causes.
+//! Tests when the JWT verifier fetches signing keys from an identity provider, and which error it returns if
+//! a token's key is missing.
 
 use std::cell::Cell;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Key file parsing and reloading.
+//! Tests parsing and reloading of the files that hold JWT verification keys.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -31,7 +31,7 @@ fn pem_supports_each_key_type() {
     );
 }
 
-/// A self-signed certificate for the RSA key, made by OpenSSL.
+/// A self-signed certificate for the key in `RSA_PEM`, made by OpenSSL.
 const RSA_CERTIFICATE: &str = include_str!("keys/rsa.crt");
 
 #[test]
@@ -173,7 +173,7 @@ fn reload_reports_only_changes() {
 fn file_over_size_limit_is_rejected() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("keys");
-    // The keys come first, so a truncated read would succeed.
+    // The padding follows the keys, so a reader that silently truncated the file would wrongly accept it.
     let write_padded = |bytes: usize| {
         std::fs::write(&path, JWKS.to_owned() + &" ".repeat(bytes - JWKS.len())).expect("written");
     };

@@ -1,4 +1,4 @@
-//! Validity period checks, including for cached tokens.
+//! Tests that a JWT is accepted only within its validity period, even if its verification is cached.
 
 use std::time::Duration;
 

@@ -10,7 +10,8 @@ const METHOD_TYPES_MAX: usize = 20;
 /// Reads `payment_method_types`, `allowed_payment_method_types` or `automatic_payment_methods`.
 pub(super) fn read_accepted_methods(fields: &mut FormFields) -> Result<Option<AcceptedMethods>, ApiError> {
     let explicit = read_method_types(fields)?;
-    // In older versions the parameter stays unread, so `FormFields::reject_unknown` rejects it as unknown.
+    // Older API versions lack `allowed_payment_method_types`. Leave it unread for them, so that
+    // `FormFields::reject_unknown` rejects it.
     let allowed =
         if fields.version().has_allowed_payment_method_types() { read_allowed_types(fields)? } else { None };
     let automatic = read_automatic_methods(fields)?;

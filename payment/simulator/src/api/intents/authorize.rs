@@ -1,4 +1,4 @@
-//! Card authorization: the card succeeds, declines or requires authentication.
+//! Simulates a card authorization, which succeeds, is declined or requires authentication.
 
 use super::params::ConfirmParams;
 use crate::api::confirmation_tokens::mark_token_used;

@@ -1,4 +1,4 @@
-//! Cancels an intent, which prevents further confirmation and releases any authorization.
+//! Cancels a payment intent. This releases any authorization, and the intent can no longer be confirmed.
 
 use super::status::{find_intent, is_confirmable, unexpected_state_error};
 use crate::api::operation::{Operation, TargetIntent};

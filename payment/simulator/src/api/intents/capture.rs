@@ -1,4 +1,5 @@
-//! Captures all or part of an authorization and releases the remainder.
+//! The simulated Stripe endpoint that captures all or part of an authorized payment and releases the
+//! remainder.
 
 use super::params::IntentDetails;
 use super::status::{embed_intent_in_error, find_intent, unexpected_state_error};

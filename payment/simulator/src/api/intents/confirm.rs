@@ -1,4 +1,4 @@
-//! Confirms an intent, which starts the card authorization.
+//! Confirms a Stripe payment intent, which starts the card authorization.
 
 use super::authorize::authorize;
 use super::params::{

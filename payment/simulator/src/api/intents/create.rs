@@ -1,4 +1,4 @@
-//! Creates an intent and optionally confirms it.
+//! Creates a payment intent and optionally confirms it.
 
 use serde_json::Value;
 

@@ -1,4 +1,5 @@
-//! Payment intent endpoints: one module per call, plus shared authorization and parameter parsing.
+//! The simulator's payment intent endpoints: one module per API call, plus shared code for card authorization
+//! and parameter parsing.
 
 mod accepted_methods;
 mod authorize;

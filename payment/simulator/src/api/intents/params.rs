@@ -1,4 +1,4 @@
-//! Parameters shared by the calls that create, update, confirm or capture an intent.
+//! Parameters shared by the simulated Stripe calls that create, update, confirm or capture a payment intent.
 
 use crate::card::TestCard;
 use crate::currency;
@@ -84,7 +84,8 @@ impl IntentDetails {
     }
 }
 
-/// Confirmation parameters, shared by the confirm call and by create with `confirm=true`.
+/// Parameters for confirming an intent. The confirm call accepts them, as does the create call with
+/// `confirm=true`.
 #[derive(Debug)]
 pub(super) struct ConfirmParams {
     pub(super) payment_method: Option<String>,
@@ -197,7 +198,8 @@ pub(super) fn read_three_d_secure(fields: &mut FormFields) -> Result<Option<Stri
     Ok(requested)
 }
 
-/// Returns the test card behind a payment method of this account, if an intent of `customer` may use it.
+/// Returns the test card that the payment method `method` stands for. Fails if the method does not exist, or
+/// if it belongs to a customer other than `customer`.
 pub(super) fn find_card(
     txn: &Transaction<'_>,
     method: &str,

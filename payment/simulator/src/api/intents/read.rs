@@ -1,4 +1,4 @@
-//! Retrieves and lists intents.
+//! The simulated Stripe endpoints that retrieve and list PaymentIntents.
 
 use subtle::ConstantTimeEq;
 

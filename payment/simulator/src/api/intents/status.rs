@@ -1,4 +1,4 @@
-//! Intent lookup and status checks.
+//! Looks up payment intents, and checks which calls their status allows.
 
 use crate::expand::ExpandPaths;
 use crate::object::{ApiError, Intent, IntentStatus, PaymentErrorDetails};
@@ -10,7 +10,8 @@ pub(super) fn find_intent(txn: &Transaction<'_>, id: &str) -> Result<Intent, Api
     intent.ok_or_else(|| ApiError::resource_missing(404, "payment_intent", id, "intent"))
 }
 
-/// Returns the error for a call that the intent's status does not allow. Like Stripe's, it embeds the intent.
+/// Returns the error for a call that the intent's status does not allow. As in Stripe's API, the error
+/// contains the intent.
 pub(super) fn unexpected_state_error(
     txn: &Transaction<'_>,
     intent: &Intent,

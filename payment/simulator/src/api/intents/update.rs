@@ -1,4 +1,4 @@
-//! Updates an intent.
+//! Updates a payment intent.
 
 use serde_json::Value;
 
@@ -43,8 +43,8 @@ pub(in crate::api) fn update(id: String, mut fields: FormFields) -> Result<Opera
 }
 
 impl UpdateParams {
-    /// Returns the first given parameter that affects the payment. Such parameters can change only while the
-    /// intent can still be confirmed.
+    /// Returns the name of the first parameter in the request that affects the payment. Such parameters can
+    /// change only while the intent can still be confirmed.
     fn first_payment_param(&self) -> Option<&'static str> {
         let payment_params = [
             (self.amount.is_some(), "amount"),

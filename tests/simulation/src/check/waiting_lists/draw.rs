@@ -1,8 +1,9 @@
-//! The expected state of a draw (lottery).
+//! Models the expected state of a lottery draw, so that the simulation can check a shard's results.
 //!
-//! When entries close, the shard logs a commitment: a hash of the entries and the stock. A signature from the
-//! randomness beacon is then revealed, and determines the ranking. This model recomputes the result from the
-//! logged entries and the simulated beacon's key.
+//! When the draw closes to new entries, the shard logs a commitment, which is a hash of the entries and the
+//! stock. A randomness beacon (a public source of random signatures) then publishes the signature that
+//! determines the order of the entries. This model recomputes the result from the logged entries and the
+//! simulated beacon's key.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -16,11 +17,12 @@ use super::list::{ExpectedEntry, ListModel};
 pub(super) struct DrawModel {
     pub(super) settings: DrawSettings,
     pub(super) entries: ListModel,
-    /// Each product's available units when entries closed.
+    /// Each product's available units when the draw closed to new entries.
     pub(super) stock: Option<BTreeMap<String, u64>>,
     /// The data from which anyone can repeat the draw. `None` until the commitment is logged.
     proof: Option<Proof>,
-    /// The results that are still to come, in ranking order. Set once the signature is known.
+    /// The wins and losses that the shard has yet to announce, in the drawn order. Set once the signature is
+    /// known.
     pending_results: Option<VecDeque<(BuyerId, EntryStatus)>>,
 }
 
@@ -78,7 +80,7 @@ impl DrawModel {
         Ok(())
     }
 
-    /// Checks that a win or a loss is the next result of the ranking.
+    /// Checks that this win or loss is the next one expected, and records it in the buyer's entry.
     pub(super) fn on_result(
         &mut self,
         buyer: &BuyerId,

@@ -1,6 +1,5 @@
-//! The expected lists (queue, waitlists and draw) of one product group, derived from the successful commands
-//! and the events. The group's mode decides how buyers get units: directly, through a queue, or by a draw
-//! (lottery).
+//! Models the queue, waitlists and lottery draw of one product group, and checks the shard against the model.
+//! The model is built from the successful commands and the events.
 
 use std::collections::BTreeMap;
 
@@ -22,12 +21,12 @@ const BYPASS_VIOLATION: &str = "the waitlist let a buyer bypass the queue or the
 pub(super) struct GroupModel {
     id: GroupId,
     pub(super) queue: Option<QueueModel>,
-    /// The latest draw. A finished draw is kept after the group leaves draw mode.
+    /// The latest draw. A finished draw is kept after the product group switches to another [`SaleMode`].
     draw: Option<DrawModel>,
     is_in_draw_mode: bool,
-    /// Has a list for every product of the group.
+    /// One waitlist for every product of the group.
     pub(super) waitlists: BTreeMap<ProductId, ListModel>,
-    /// The latest sequence number that was assigned for a [`EntryRank`].
+    /// The last sequence number that was assigned to an [`EntryRank`].
     last_rank_number: u64,
 }
 
@@ -71,7 +70,7 @@ impl GroupModel {
         self.waitlists.keys().filter_map(|id| state.product(id))
     }
 
-    /// Applies a command that succeeded. `state` is the state after it.
+    /// Applies a command that succeeded. `state` is the shard after the command.
     pub(super) fn on_command(
         &mut self,
         command: &WaitingListCommand,
@@ -187,7 +186,8 @@ impl GroupModel {
             let queue = state.group_waiting_lists(&self.id).ok().and_then(|view| view.queue);
             queue.is_some_and(|queue| queue.state == QueueState::SoldOut)
         };
-        // Shuffled places have equal ranks.
+        // The comparison includes equality, because all buyers who joined before the queue opened have the
+        // same rank.
         let has_later_buyer = |rank| {
             self.waitlists
                 .get(product)
@@ -204,8 +204,9 @@ impl GroupModel {
         }
     }
 
-    /// Checks an admission, offer, win or loss, and returns the name of the coverage counter to increment.
-    /// `available` is the number of available units before the event.
+    /// Checks an event that admits a buyer from the queue, offers units to a waitlisted buyer, or decides a
+    /// draw entry. Returns the name of the coverage counter to increment. `available` is the number of
+    /// available units before the event.
     pub(super) fn on_waiting_list_event(
         &mut self,
         WaitingListEvent { list, buyer, entry: view }: &WaitingListEvent,
@@ -254,7 +255,8 @@ impl GroupModel {
         Ok(counter)
     }
 
-    /// Checks that the mode allows a buyer to take units with their own request.
+    /// Checks that the buyer may reserve units directly. That is never allowed in draw mode. If the product
+    /// group has a queue, the queue must have admitted the buyer.
     pub(super) fn check_admitted(&self, buyer: &BuyerId) -> Result<(), String> {
         if self.is_in_draw_mode || self.queue.as_ref().is_some_and(|queue| !queue.is_admitted(buyer)) {
             return Err(format!("{buyer} got units without an admission"));
@@ -262,7 +264,7 @@ impl GroupModel {
         Ok(())
     }
 
-    /// If the reservation has reached a final status, ends the waitlist offer that created it.
+    /// If the reservation has reached a final status, ends the waitlist entry that it was created for.
     pub(super) fn on_reservation_ended(&mut self, view: &ReservationView) {
         let status = match view.status {
             ReservationStatus::Held | ReservationStatus::Paying => return,
@@ -276,15 +278,15 @@ impl GroupModel {
         }
     }
 
-    /// Closes the draw and ends admissions when they are due. Returns the counters to increment.
+    /// Closes the draw and ends admissions when they are due. Returns the coverage counters to increment.
     pub(super) fn on_time_advanced(&mut self, state: &Shard) -> Vec<&'static str> {
         let (now, products) = (state.now(), || self.waitlists.keys().filter_map(|id| state.product(id)));
         if let Some(draw) = self.draw.as_mut().filter(|draw| draw.settings.closes_at <= now) {
             let units = |view: ProductView| (view.id.to_string(), view.stock.available);
             draw.stock.get_or_insert_with(|| products().map(units).collect());
         }
-        // Trust the shard when it marks a place as done. The engine's model test checks that the buyer then
-        // has a hold.
+        // Trust the shard when it marks a queue entry as done. A separate test in the `engine` crate checks
+        // that the buyer then has a reservation.
         let is_done = |buyer: &BuyerId| {
             entry_status_in_shard(state, &WaitingListName::Queue(self.id.clone()), buyer)
                 == Some(EntryStatus::Done)
@@ -334,7 +336,7 @@ impl GroupModel {
             queue.places.entries_with_status(EntryStatus::Admitted).count() > 0
                 || (queue.places.waiting_entries().count() > 0 && !queue.settings.paused && has_free_units())
         };
-        // A hold that ends can cause an offer or an admission.
+        // A reservation that ends can free units for a buyer on a waitlist or in the queue.
         let may_free_units = || {
             let has_lists = self.queue.is_some()
                 || self.waitlists.values().flat_map(ListModel::waiting_entries).count() > 0;

@@ -1,5 +1,6 @@
-//! The state of every queue, waitlist and draw (lottery) entry, and of every group's mode, at each log index.
-//! The clients' results are checked against this history for linearizability (I9).
+//! Records the state of the waiting lists (queues, waitlists and lottery draws) at each log index. It covers
+//! each buyer's entries and each product group's settings. The linearizability check compares the clients'
+//! results with this history.
 
 use std::collections::BTreeMap;
 
@@ -35,8 +36,8 @@ impl WaitingListHistory {
         }
     }
 
-    /// Records `state` at log index `index`. One index can have several states, one after each command of its
-    /// batch.
+    /// Records `state` at log index `index`. A log entry holds a batch of commands, so one index can have
+    /// several states, one after each command.
     pub(super) fn record<'a>(
         &mut self,
         index: u64,
@@ -55,8 +56,9 @@ impl WaitingListHistory {
         self.entries.iter().find(|entry| (&entry.1, &entry.0) == (buyer, list)).map(|entry| &entry.2)
     }
 
-    /// Returns the first index in `from..=to` that explains the operation's result, or `Some(None)` if none
-    /// does. Returns `None` if the result does not depend on a list or is not checked.
+    /// Returns the first log index in `from..=to` at which the operation could have produced its result, or
+    /// `Some(None)` if there is none. Returns `None` if the result does not depend on a waiting list or is
+    /// not checked.
     pub(in crate::check) fn first_match(&self, record: &OpRecord, from: u64, to: u64) -> Option<Option<u64>> {
         let find = |list: &WaitingListName, buyer, predicate: &dyn Fn(&Option<EntryView>) -> bool| {
             Some(match self.versions(list, buyer) {
@@ -123,7 +125,7 @@ fn without_queue(entry: EntryView) -> EntryView {
     EntryView { queue: None, ..entry }
 }
 
-/// Clears `mean_slot_duration`, the mean duration of an admission, because it changes with every batch.
+/// Clears the queue's `mean_slot_duration` before views are compared, because it changes with every batch.
 fn without_slot_time(mut view: WaitingListsView) -> WaitingListsView {
     view.queue.iter_mut().for_each(|queue| queue.mean_slot_duration = DurationMillis(0));
     view

@@ -1,4 +1,5 @@
-//! The expected entries of a queue, a waitlist or a draw (lottery).
+//! A model of the entries that a shard should have in one queue (waiting room), waitlist or lottery draw. The
+//! simulation compares the real shard with this model.
 
 use std::collections::BTreeMap;
 
@@ -6,18 +7,18 @@ use engine::limits::{RECORD_RETENTION, WAITING_LIST_RETENTION};
 use engine::waiting_lists::{DrawTicket, EntryStatus, EntryView};
 use engine::{BuyerId, ProductId, ReservationId, UnixMillis};
 
-/// An entry's priority: lower ranks are served first. The number in a variant is a sequence number that
-/// increases in log order.
+/// An entry's priority: lower ranks are served first. The `u64` in a variant increases in the order in which
+/// the entries appear in the Raft log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum EntryRank {
-    /// Admitted by an operator.
+    /// An operator admitted the buyer directly.
     Presale(u64),
-    /// Joined a queue before its opening, or entered a draw. Entries with this rank may be served in any
-    /// order.
+    /// The buyer joined a queue before it opened, or entered a draw. Entries with this rank may be served in
+    /// any order.
     Random,
-    /// Joined a queue after its opening.
+    /// The buyer joined a queue after it opened.
     InOrder(u64),
-    /// Joined a waitlist without a current place in a queue.
+    /// The buyer joined a waitlist without a current place in a queue.
     WithoutQueueEntry(u64),
 }
 
@@ -29,7 +30,7 @@ pub(super) struct ExpectedEntry {
     pub(super) product_and_quantity: Option<(ProductId, u32)>,
     pub(super) ticket: Option<DrawTicket>,
     pub(super) reservation: Option<ReservationId>,
-    /// When the buyer's admission from the queue expires.
+    /// When the buyer's admission (the permission to reserve that a queue grants) expires.
     pub(super) expires_at: Option<UnixMillis>,
 }
 
@@ -82,8 +83,8 @@ impl ListModel {
         self.entries_with_status(EntryStatus::Waiting)
     }
 
-    /// Sets the buyer's entry to `status`. Fails if the entry is not waiting, or if a waiting entry with a
-    /// lower rank needs at most `available` units.
+    /// Sets the buyer's entry to `status`. Fails if the entry is not waiting, or if another waiting entry
+    /// should have been served first: one with a lower rank that needs at most `available` units.
     pub(super) fn serve(
         &mut self,
         buyer: &BuyerId,
@@ -104,8 +105,8 @@ impl ListModel {
         Ok(entry)
     }
 
-    /// Checks that `find` returns a matching entry from the shard for each expected entry. Forgets the
-    /// entries that the shard has purged after their retention period.
+    /// Checks that the shard has a matching entry for each expected entry. `find` looks up a buyer's entry in
+    /// the shard. Forgets the entries that the shard has purged after their retention period.
     pub(super) fn compare_with_shard(
         &mut self,
         now: UnixMillis,

@@ -1,9 +1,10 @@
-//! Checks queues, waitlists and draws (lotteries), for invariants I16 to I18. The engine calls these three
-//! kinds of list "access", because they decide which buyers may take units.
+//! Checks the three kinds of waiting list: queues, waitlists and lottery draws. No buyer may lose a place or
+//! be overtaken, only buyers whose turn it is may get units, and each draw must happen only once.
 //!
-//! A model derives the expected lists from the logged commands and the events, and is compared with the shard
-//! after each command. [`WaitingListHistory`] checks the clients' results against the same log. Together they show
-//! that if one join was acknowledged before a second join began, the first is served first.
+//! A model derives the expected lists from the commands in the Raft log and the events that they emit. It is
+//! compared with the shard after each command. [`WaitingListHistory`] checks the responses that clients
+//! received against the same log. Together they show that if one buyer's join was acknowledged before another
+//! buyer's join began, the first buyer is served first.
 
 mod draw;
 mod group;
@@ -42,9 +43,10 @@ impl WaitingListCheck {
         }
     }
 
-    /// Checks the log entry at `index`, and returns the counters to increment.
+    /// Checks the batch in the Raft log entry at `index`. Returns the names of the situations that occurred,
+    /// for the simulation's coverage counters.
     pub(super) fn on_batch(&mut self, index: u64, batch: &Batch) -> Result<Vec<&'static str>, String> {
-        // The first step only advances the clock.
+        // The first iteration has no proposal. It only advances the shard's clock.
         for proposal in [None].into_iter().chain(batch.proposals.iter().map(Some)) {
             let (outcome, events) = apply_one_proposal(&mut self.state, batch, proposal);
             let command = match (proposal.map(|proposal| &proposal.command), &outcome) {

@@ -1,5 +1,5 @@
-//! The expected queues, waitlists and draws (lotteries) of one shard. The model passes each command and event
-//! to the product group that it concerns.
+//! A model that predicts the queues, waitlists and draws (lotteries) of one shard. It passes each command and
+//! event to the model of the product group concerned.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ pub(super) struct WaitingListModel {
     /// The latest state of each reservation.
     reservations: BTreeMap<ReservationId, ReservationView>,
     buyer_units: BuyerLimitCheck,
-    /// The names of the coverage counters to increment for the current batch.
+    /// The names of the test coverage counters to increment for the current batch of commands.
     pub(super) counters: Vec<&'static str>,
 }
 
@@ -74,7 +74,7 @@ impl WaitingListModel {
         self.groups.values_mut().try_for_each(|group| group.compare_with_shard(state))
     }
 
-    /// Ends each waitlist entry that the shard has ended as `LimitReached`, provided that the entry really
+    /// Copies the status `LimitReached` from the shard to the model, for each waitlist entry that really
     /// exceeds the per-buyer limit. This reads the shard's state, because no event reports the change.
     fn end_entries_over_limit(&mut self, state: &Shard) {
         for (product, list) in self.groups.values_mut().flat_map(|group| &mut group.waitlists) {
@@ -111,15 +111,17 @@ impl WaitingListModel {
         Ok(())
     }
 
-    /// Checks an admission, offer, win or loss. `remaining_events` has this event and the later events of the step.
+    /// Checks an event in which a queue admits a buyer, a waitlist offers units to a buyer, or a buyer wins
+    /// or loses a draw. `remaining_events` has this event and the later events of the step.
     fn on_waiting_list_event(
         &mut self,
         event: &WaitingListEvent,
         remaining_events: &[Event],
         state: &Shard,
     ) -> Result<(), String> {
-        // A step frees units only before its first offer. The stock before this event is therefore the stock
-        // after the step plus the units of this offer and of all later offers.
+        // Within a step, the shard frees units only before it makes the first waitlist offer. The stock
+        // before this event is therefore the stock after the step, plus the units of this offer and all later
+        // offers.
         let available = event.entry.product_and_quantity.as_ref().map_or(0, |(product, _)| {
             let offers = waiting_list_events(remaining_events).filter(|later| later.list == event.list);
             let offered: u64 = offers
@@ -136,7 +138,8 @@ impl WaitingListModel {
         }
         let group = self.group(group_of_list(&event.list));
         let counter = group.on_waiting_list_event(event, available, state.now())?;
-        // If the product needs no payment, the offer's reservation has already become an order.
+        // An offer creates a reservation. If the product needs no payment, that reservation has already
+        // become an order.
         hold.iter().for_each(|hold| group.on_reservation_ended(hold));
         self.counters.push(counter);
         Ok(())

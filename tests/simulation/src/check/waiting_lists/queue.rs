@@ -1,5 +1,5 @@
-//! The expected state of a queue (waiting room). Each buyer in it has a place. An admission lets a buyer
-//! reserve for a limited time, and normally occupies one of the queue's `max_active` slots.
+//! Models the expected state of a queue (waiting room). The queue admits up to `max_active` buyers at once,
+//! and an admitted buyer may reserve for a limited time.
 
 use engine::waiting_lists::{EntryStatus, QueuePatch, QueueSettings};
 use engine::{BuyerId, UnixMillis};
@@ -9,7 +9,9 @@ use super::list::{EntryRank, ExpectedEntry, ListModel};
 #[derive(Debug)]
 pub(super) struct QueueModel {
     pub(super) settings: QueueSettings,
+    /// Each buyer's place in the queue.
     pub(super) places: ListModel,
+    /// Whether the buyers who joined before the opening have been put in random order.
     is_shuffled: bool,
     /// The buyers whom an operator has just admitted, and whose admission events have not been seen yet.
     pub(super) awaiting_admission_event: Vec<BuyerId>,
@@ -40,7 +42,8 @@ impl QueueModel {
         settings.paused = patch.paused.unwrap_or(settings.paused);
     }
 
-    /// Gives the buyer a place, unless they already have one.
+    /// Gives the buyer a place, unless they have one that has not expired. `number` gives the order of
+    /// arrival.
     pub(super) fn join(&mut self, buyer: &BuyerId, now: UnixMillis, number: u64) {
         if matches!(self.places.status_of(buyer), None | Some(EntryStatus::Expired)) {
             let rank =
@@ -56,7 +59,7 @@ impl QueueModel {
         Ok(())
     }
 
-    /// Records an operator's admission, which takes no slot.
+    /// Records that an operator admitted the buyer. Such a buyer does not count against `max_active`.
     pub(super) fn admit_by_operator(
         &mut self,
         buyer: &BuyerId,
@@ -77,7 +80,7 @@ impl QueueModel {
             .insert(buyer.clone(), ExpectedEntry { status: EntryStatus::Admitted, expires_at, ..place });
     }
 
-    /// Checks an admission event. Returns the place's rank.
+    /// Checks and records an event that says that the buyer was admitted. Returns the buyer's rank.
     pub(super) fn on_admission(&mut self, buyer: &BuyerId, now: UnixMillis) -> Result<EntryRank, String> {
         if self.awaiting_admission_event.extract_if(.., |other| other == buyer).count() > 0 {
             return Ok(self.places.entries[buyer].rank);
@@ -99,9 +102,11 @@ impl QueueModel {
         Ok(place.rank)
     }
 
-    /// Ends the expired admissions, and returns the name of a coverage counter for each. A place becomes
-    /// `Done` if `is_done` is true for its buyer. Otherwise it returns to `Waiting` if it occupied a slot and
-    /// `awaits_stock` is true, and becomes `Expired` in all other cases.
+    /// Ends the expired admissions. For each, returns a label under which the simulation counts that outcome.
+    ///
+    /// A place becomes `Done` if `is_done` is true for its buyer. Otherwise it returns to `Waiting` if
+    /// `awaits_stock` is true and the buyer was not admitted by an operator. All other places become
+    /// `Expired`.
     pub(super) fn expire_admissions(
         &mut self,
         now: UnixMillis,

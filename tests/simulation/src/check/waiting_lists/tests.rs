@@ -45,7 +45,8 @@ fn queue_name() -> WaitingListName {
     WaitingListName::Queue(parse_id("thing0"))
 }
 
-/// A shard with two units of `thing0.a`, which go on sale at time 100.
+/// A shard with two units of the product `thing0.a` (in product group `thing0`), which go on sale at time
+/// 100.
 struct SaleFixture {
     check: WaitingListCheck,
     now: u64,
@@ -117,7 +118,8 @@ impl SaleFixture {
         self.check.on_batch(self.index, &batch).expect("the real shard passes");
     }
 
-    /// Applies `command` without showing it to the model, and returns the events.
+    /// Applies `command` to the shard but not to the checker's model of the expected state. Returns the
+    /// events.
     fn apply_bypassing_model(&mut self, command: Option<WaitingListCommand>) -> Vec<Event> {
         let (batch, proposal) =
             (self.batch(Vec::new()), command.map(waiting_list_command).map(Proposal::new));
@@ -143,7 +145,7 @@ fn with_buyer_replaced(mut events: Vec<Event>, buyer: &str) -> Vec<Event> {
     events
 }
 
-/// Returns a queue in which Ann's admission has just expired, and the event of Bob's admission.
+/// Returns a sale in which Ann's admission has just expired, and the events that admit Bob next.
 fn sale_with_next_admission() -> (SaleFixture, Vec<Event>) {
     let mut sale = SaleFixture::with_queue();
     sale.now = 1_100;
@@ -198,7 +200,7 @@ fn detects_overtaken_waitlist_entry() {
 
 #[test]
 fn detects_results_that_no_state_in_the_interval_explains() {
-    // Bob joined at log index 6, and Ann was admitted at index 8.
+    // In this fixture, Bob joins at log index 6, and Ann is admitted at log index 8.
     let sale = SaleFixture::with_queue();
     let first_match = |op, result, from, to| {
         sale.check.history.first_match(&OpRecord::completed(op, ClientResult::Definite(result)), from, to)
@@ -224,8 +226,8 @@ fn detects_results_that_no_state_in_the_interval_explains() {
     assert_eq!(first_match(leave, done, 0, 8), Some(None), "an acknowledged leave was lost");
 }
 
-/// Returns a closed draw in which two buyers compete for one unit, its commitment (the hash of the entries
-/// and the stock), and the buyers as `[winner, loser]`.
+/// Returns a closed draw in which two buyers compete for one unit. Also returns the draw's commitment (the
+/// hash of the entries and the stock), and the buyers as `[winner, loser]`.
 fn closed_draw() -> (DrawModel, [u8; 32], [BuyerId; 2]) {
     let (chain_hash, stock) = (beacon().chain().hash, BTreeMap::from([("thing0.a".to_owned(), 1)]));
     let round = BeaconRound { chain_hash, round: 9, due_at: UnixMillis(8_000) };

@@ -1,5 +1,5 @@
-//! A buyer that joins queues, waitlists and draws (lotteries). It also leaves them, misses its turn and tries
-//! to bypass them.
+//! A simulated buyer who joins queues, waitlists and lottery draws. At random, the buyer also leaves these
+//! lists, misses a turn, or tries to buy without joining.
 
 use std::rc::Rc;
 
@@ -16,15 +16,15 @@ use crate::clients::catalog::SimProduct;
 use crate::clients::client::{SimClient, into_reservation};
 use crate::clients::editor;
 
-/// Percentage of admissions, offers and wins that the buyer ignores.
+/// Percentage of turns to buy (queue admissions, waitlist offers and draw wins) that the buyer ignores.
 const NO_SHOW_PERCENT: u64 = 25;
 /// Percentage of polls after which the buyer leaves.
 const LEAVE_PERCENT: u64 = 5;
-/// Percentage of waiting buyers who leave their list when the clients are stopped. The shard must still serve
-/// the buyers who stay.
+/// Percentage of waiting buyers who leave their list when the simulation stops its clients. The others stay,
+/// to test that the shard still gives them their turn.
 const FINAL_LEAVE_PERCENT: u64 = 60;
 
-/// Runs a buyer until the clients are stopped.
+/// Runs a buyer until the simulation stops its clients.
 pub(in crate::clients) async fn run(client: SimClient, sale: Rc<WaitingListSale>, number: u64) {
     let buyer = Buyer { id: buyer_id(&sale, number), client };
     let (client, mut round) = (&buyer.client, 0);
@@ -67,7 +67,7 @@ impl PurchaseAttempt<'_> {
             EntryStatus::Admitted if self.client.rng.percent_chance(80) => {
                 self.buyer.buy(self.product, self.round).await;
             }
-            // A buyer who is done must leave before joining again.
+            // The buyer's turn is over. Joining the queue again requires leaving it first.
             EntryStatus::Done if self.client.rng.percent_chance(80) => self.leave(&list).await,
             _ => self.use_waitlist().await,
         }
@@ -89,7 +89,7 @@ impl PurchaseAttempt<'_> {
 
     async fn use_draw(&self) {
         let (list, quantity) = (WaitingListName::Draw(self.sale.group.clone()), self.random_quantity());
-        // The gateway generates a new ticket for each retry.
+        // Imitates the HTTP gateway, which generates a new random ticket for each retry.
         let request = || JoinRequest::Draw {
             product: self.product.id.clone(),
             quantity,
@@ -121,7 +121,8 @@ impl PurchaseAttempt<'_> {
     ) -> Option<EntryView> {
         let (rng, mut entry) = (&self.client.rng, entry?);
         while entry.status == EntryStatus::Waiting {
-            // The waitlist accepts a waiting buyer only when the group is sold out.
+            // Sometimes stop polling the queue, so that the caller tries the waitlist. Do so more often when
+            // the queue's products are sold out, because only then does the waitlist accept a queued buyer.
             if let Some(queue) = &entry.queue
                 && rng.percent_chance(if queue.state == QueueState::SoldOut { 40 } else { 2 })
             {

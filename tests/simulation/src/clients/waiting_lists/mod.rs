@@ -1,6 +1,5 @@
-//! The clients of three additional sales: one with a queue, one with a waitlist and one with a draw
-//! (lottery). The engine calls these three kinds of list "access", because they decide which buyers may take
-//! units.
+//! Simulated clients for sales that use a waiting list. There are three such sales: one with a queue, one
+//! with a waitlist and one with a lottery draw.
 
 pub(super) mod buyer;
 pub(super) mod operator;
@@ -27,14 +26,14 @@ pub(super) enum SaleKind {
     Draw,
 }
 
-/// A group of products with little stock, sold through a queue, a waitlist or a draw.
+/// A group of products with little stock, sold through a queue, a waitlist or a lottery draw.
 pub(crate) struct WaitingListSale {
     pub(super) kind: SaleKind,
     pub(super) group: GroupId,
     pub(super) products: Vec<SimProduct>,
     shard: ShardId,
     beacon: Arc<SimBeacon>,
-    /// Whether the operator has created the products and set the mode.
+    /// Whether the simulated operator has created the products and configured how they are sold.
     is_ready: Cell<bool>,
 }
 
@@ -88,7 +87,6 @@ fn into_response(result: CommandResult) -> Option<ShardResponse> {
     }
 }
 
-/// Returns the id of a sale's buyer.
 fn buyer_id(sale: &WaitingListSale, number: u64) -> engine::BuyerId {
     format!("{}{number}", sale.group).parse().expect("valid buyer id")
 }

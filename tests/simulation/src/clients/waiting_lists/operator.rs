@@ -1,5 +1,6 @@
-//! The operator of one sale with a queue, a waitlist or a draw (lottery). It sets the mode, changes the
-//! queue, restocks, and submits the randomness beacon's signature, which decides a draw.
+//! Simulates the operator of one sale that uses a queue, a waitlist or a lottery draw. The operator starts
+//! the sale, changes queue settings and adjusts stock. It also submits the signature from the public
+//! randomness beacon that decides a draw's winners.
 
 use std::rc::Rc;
 
@@ -13,11 +14,13 @@ use super::{BUYERS_PER_SALE, SaleKind, WaitingListSale, buyer_id, into_response}
 use crate::clients::client::SimClient;
 use crate::clients::operator::adjust_stock;
 
-/// Runs the operator until the clients are stopped and no draw still needs it to submit a signature.
+/// Runs the operator until the simulation stops its clients and no draw is waiting for the operator to submit
+/// a signature.
 pub(in crate::clients) async fn run(client: SimClient, sale: Rc<WaitingListSale>) {
     let operator = WaitingListOperator { client, sale };
     let (client, sale, mut round) = (&operator.client, &operator.sale, 0);
-    // During a rolling upgrade, these commands are refused until every node supports them.
+    // Retry the setup, because during a rolling upgrade its commands are refused until every node supports
+    // them.
     while client.may_start_work() && !sale.is_ready.get() {
         client.sleep_random_ms(200, 600).await;
         sale.is_ready.set(operator.create_products().await && operator.start_sale(false).await);
@@ -60,7 +63,7 @@ impl WaitingListOperator {
         true
     }
 
-    /// Starts a new queue or draw, and returns whether that succeeded.
+    /// Sets up a new queue, draw or open sale, depending on the sale's kind. Returns whether that succeeded.
     async fn start_sale(&self, force: bool) -> bool {
         let rng = &self.client.rng;
         let mode = match self.sale.kind {
@@ -112,7 +115,8 @@ impl WaitingListOperator {
             (SaleModeKind::Draw, 16..30) if draw.is_some_and(|draw| self.is_beacon_round_due(draw)) => {
                 self.start_sale(true).await;
             }
-            // If the leader fetches the signature late, the operator and the leader may both submit it.
+            // The shard's leader also fetches the signature from a beacon relay. If the relay is slow, the
+            // operator and the leader may both submit it.
             (SaleModeKind::Draw, _) if self.sale.beacon.relay_delay_ms != Some(0) => {
                 _ = self.submit_beacon_signature().await
             }
@@ -143,8 +147,8 @@ impl WaitingListOperator {
         }
     }
 
-    /// Submits the beacon's signature if the draw waits for it and it is due. Returns `true` once no draw
-    /// needs a signature.
+    /// Submits the beacon's signature if a draw needs it and the beacon has published it. Returns `true` once
+    /// no draw needs a signature.
     async fn submit_beacon_signature(&self) -> bool {
         let query = Query::WaitingLists(self.sale.group.clone());
         let Some(result) = self.sale.query(&self.client, query).await else { return false };

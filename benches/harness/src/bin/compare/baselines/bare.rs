@@ -1,4 +1,4 @@
-//! Baseline that does the minimum work needed to refuse a reservation request over HTTP.
+//! A benchmark baseline: an HTTP server that does the minimum work needed to refuse a reservation request.
 
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::{Json, Router};

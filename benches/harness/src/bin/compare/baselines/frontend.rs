@@ -1,4 +1,5 @@
-//! The axum front end shared by all baselines.
+//! The axum front end shared by the baselines, which are the reservation servers that the benchmarks compare
+//! with flashsale.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -29,7 +30,7 @@ pub(super) struct ReserveRequest {
     pub(super) buyer: String,
     pub(super) idempotency_key: String,
     pub(super) quantity: u32,
-    /// The id that the hold gets if it is granted.
+    /// The id that the hold (the unpaid reservation) gets if the request is granted.
     pub(super) hold_id: String,
 }
 

@@ -1,4 +1,4 @@
-//! JWT verification and rate limits in front of a baseline.
+//! Adds JWT verification and rate limits to a baseline server, which the benchmarks compare flashsale with.
 
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::net::{IpAddr, SocketAddr};
@@ -21,11 +21,12 @@ use serde_json::Value;
 
 use super::GuardOptions;
 
-/// Rate limits in requests per second. They equal those of the flashsale cluster.
+/// Rate limits in requests per second. The benchmarked flashsale cluster uses the same limits.
 const PER_IP_RATE_LIMIT: u32 = 1_000_000;
 const PER_BUYER_RATE_LIMIT: u32 = 1_000;
 const GLOBAL_RATE_LIMIT: u32 = 1_000_000;
-/// Keyed limits are split into this many tables, so that threads rarely wait for a lock.
+/// The per-IP and per-buyer limiters are each split into this many tables, so that threads rarely wait for a
+/// lock.
 const LIMITER_STRIPES: usize = 64;
 const CLEANUP_INTERVAL: Duration = Duration::from_secs(1);
 

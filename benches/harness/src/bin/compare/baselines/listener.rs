@@ -1,4 +1,4 @@
-//! Serves a baseline over HTTP or HTTPS.
+//! The HTTP and HTTPS listener for the baseline servers that the benchmark compares with flashsale.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -41,7 +41,7 @@ pub(super) async fn serve(app: GuardedRouter, tls_dir: Option<PathBuf>) {
 /// Serves HTTPS with a task per connection. `axum::serve` would do the TLS handshakes one at a time, in its
 /// accept loop.
 async fn serve_tls(listener: TcpListener, acceptor: TlsAcceptor, router: Router) {
-    // Builds the routes once instead of for each request.
+    // `with_state` makes axum build the routes once instead of for each request.
     let service = TowerToHyperService::new(router.with_state::<()>(()));
     loop {
         let (stream, address) = listener.accept().await.unwrap();
@@ -53,7 +53,7 @@ async fn serve_tls(listener: TcpListener, acceptor: TlsAcceptor, router: Router)
         });
         tokio::spawn(async move {
             if let Ok(stream) = handshake.await {
-                // A client may disconnect at any time.
+                // Ignore connection errors, because a client may disconnect at any time.
                 drop(
                     Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service).await,
                 );
@@ -62,7 +62,7 @@ async fn serve_tls(listener: TcpListener, acceptor: TlsAcceptor, router: Router)
     }
 }
 
-/// Returns an acceptor with the settings of gateway/src/server/tls.rs.
+/// Returns an acceptor with the same TLS settings as flashsale's own server (`gateway/src/server/tls.rs`).
 fn tls_acceptor(dir: &Path) -> TlsAcceptor {
     let chain = CertificateDer::pem_file_iter(dir.join("node-1.crt")).unwrap().map(Result::unwrap).collect();
     let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))

@@ -1,4 +1,4 @@
-//! Alternative implementations to compare with. This executable runs each one as a child process.
+//! Baseline servers that the benchmark compares flashsale with. The benchmark runs each as a child process.
 
 mod bare;
 mod frontend;
@@ -25,7 +25,7 @@ pub(crate) enum Baseline {
     Postgres,
 }
 
-/// What a baseline does before it handles a request.
+/// The TLS, authentication and rate limiting that a baseline applies before it handles a request.
 #[derive(Args)]
 pub(crate) struct GuardOptions {
     /// Serve HTTPS with the certificate of node 1 in this directory.
@@ -85,7 +85,7 @@ impl Baseline {
 /// Serves until SIGTERM and then returns, so that an instrumented build writes its profile for profile-guided
 /// optimization.
 pub(crate) fn serve(options: &ServeOptions) {
-    // flashsale also disables transparent huge pages, in src/serve/memory.rs.
+    // Disable transparent huge pages for a fair comparison: flashsale does so too (src/serve/memory.rs).
     #[cfg(target_os = "linux")]
     rustix::thread::disable_transparent_huge_pages(true).unwrap();
     let (database_dir, bytes) =
@@ -97,7 +97,7 @@ pub(crate) fn serve(options: &ServeOptions) {
             Baseline::Redis => redis::router(database_dir, bytes).await,
             Baseline::Postgres => postgres::router(database_dir, bytes).await,
         };
-        // On a worker thread, accepting a connection does not have to wake another thread.
+        // Spawn the accept loop on a worker thread, so that a new connection need not wake another thread.
         let server = tokio::spawn(listener::serve(
             guard::add_guard(app, &options.guard),
             options.guard.tls_dir.clone(),

@@ -1,4 +1,5 @@
-//! PostgreSQL baseline: one function grants a hold in a transaction that locks the product's row.
+//! A reservation server backed by PostgreSQL, as a baseline for benchmarks. One SQL function makes each
+//! reservation, in a transaction that locks the product's row.
 
 use std::os::unix::fs::chown;
 use std::os::unix::process::CommandExt;
@@ -13,9 +14,10 @@ use tokio_postgres::{Config, NoTls, Statement};
 
 use super::frontend::{self, ReserveRequest};
 
-/// Debian's installation directory, which is not on `PATH`.
+/// The directory in which Debian installs PostgreSQL. It is not on `PATH`.
 const DEBIAN_INSTALL_DIR: &str = "/usr/lib/postgresql";
-/// Connections to the database. More do not help, because requests for one product serialize on its row lock.
+/// The number of database connections. More do not help, because requests for one product serialize on its
+/// row lock.
 const CONNECTIONS: usize = 16;
 
 /// Starts a private PostgreSQL server. Returns `None` if PostgreSQL is not installed or `initdb` fails.

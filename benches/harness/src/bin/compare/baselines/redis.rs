@@ -1,4 +1,5 @@
-//! Redis baseline: one script grants a hold atomically, and Redis syncs the write before it responds.
+//! A Redis implementation of reservations, for comparison in benchmarks. A Lua script reserves stock
+//! atomically, and Redis syncs the write to disk before it responds.
 
 use std::borrow::Cow;
 use std::path::Path;
@@ -21,13 +22,12 @@ use super::frontend::{self, HEADER_BYTES, ReserveRequest};
 const SOCKET_FILE: &str = "redis.sock";
 /// More stock than a run can reserve.
 const AMPLE_STOCK: u32 = 1_000_000_000;
-/// The number of arguments and the bytes to preallocate for one call of the script.
+/// This and `CALL_BYTES` are the capacity to preallocate for one call of the Lua script.
 const CALL_ARGUMENTS: usize = 11;
 const CALL_BYTES: usize = 256;
 
 struct RedisStore {
     connection: MultiplexedConnection,
-    /// The hash of the loaded script.
     script_hash: String,
 }
 
@@ -89,7 +89,7 @@ impl RedisStore {
         call
     }
 
-    /// Runs the script once per attempt, all in one pipeline.
+    /// Runs the Lua script once per reservation request in `body`, all in one pipeline.
     async fn reserve_batch(&self, body: &[u8], response_bytes: usize) -> Response {
         let Ok(BatchRequestBody { attempts }) = serde_json::from_slice(body) else {
             return StatusCode::BAD_REQUEST.into_response();

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
-/// The next client's source IP address. Each client has its own, so that clients stay within
-/// `limits.connections_per_ip` and do not run out of ports.
+/// The next client's source IP address. Each client has its own address, so that clients stay within the
+/// server's `limits.connections_per_ip` setting and do not run out of ports.
 static NEXT_SOURCE_IP: AtomicU32 = AtomicU32::new(Ipv4Addr::new(127, 1, 0, 0).to_bits());
 
 pub(super) struct ReconnectingClient {

@@ -1,4 +1,5 @@
-//! Refusals per second with many connections to one node, below and above its default connection limit.
+//! Measures how many reservation requests per second one node refuses as sold out, with connection counts
+//! below and above the node's default connection limit.
 
 use std::path::Path;
 
@@ -10,8 +11,8 @@ use super::load::{ClusterFixture, OutcomeRates};
 use super::{RATES_HEADER, format_rate_cells, format_refusal_medians};
 use crate::report::{RatioRow, Report, format_thousands};
 
-/// The numbers of connections to measure. The first is the baseline. The last is lowered to what the open
-/// file limit allows.
+/// The connection counts to measure. The first is the baseline. The last is reduced if it exceeds the
+/// operating system's limit on open files.
 const CONNECTION_COUNTS: [usize; 3] = [14_000, 16_000, 22_000];
 /// `--quick` divides [`CONNECTION_COUNTS`] by this.
 const QUICK_DIVISOR: usize = 50;
@@ -31,7 +32,7 @@ pub(crate) fn run(options: &Options, binary: &Path) -> Report {
     counts[2] = counts[2].min(fixture.clients_max);
     let mut rounds: [Vec<OutcomeRates>; 3] = Default::default();
     for round in 0..options.run.rounds() {
-        // Alternating the order cancels a drift of the machine's speed.
+        // Reverse the order in every other round, so that a gradual change in machine speed cancels out.
         for index in if round % 2 == 0 { [0, 1, 2] } else { [2, 1, 0] } {
             let (rates, ()) = fixture.run_load(counts[index], options.run.round_duration(), || ());
             eprintln!("{} connections: {:.0} refusals/s", counts[index], rates.refusals);

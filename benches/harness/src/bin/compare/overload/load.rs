@@ -1,4 +1,4 @@
-//! A crowd of clients that try to reserve a sold-out product without pause, on one node.
+//! Overloads one node with a crowd of clients that keep trying to reserve a sold-out product.
 
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -17,12 +17,14 @@ use tokio::task::{LocalSet, spawn_blocking, spawn_local};
 
 use super::client::ReconnectingClient;
 
-/// The default of `limits.connections`, and the file descriptors that a node keeps for other uses.
+/// The default of the node setting `limits.connections`.
 const DEFAULT_CONNECTION_LIMIT: usize = 20_000;
+/// File descriptors that a node keeps for uses other than client connections.
 const NODE_RESERVED_FDS: usize = 1_024;
-/// File descriptors of this process that the crowd leaves for payers and for the harness.
+/// File descriptors of this process that the crowd must not use. They are for the benchmark's paying buyers
+/// and for the harness.
 const OWN_RESERVED_FDS: usize = 150;
-/// Number of clients that connect at a time before a run. This many fit in any listen backlog.
+/// Number of clients that connect at a time before a run. It is small enough to fit in any listen backlog.
 const CONCURRENT_CONNECTS_MAX: usize = 100;
 /// Time from the crowd's start until it is measured.
 const WARM_UP: Duration = Duration::from_secs(1);
@@ -30,7 +32,8 @@ const WARM_UP: Duration = Duration::from_secs(1);
 /// Makes buyers and idempotency keys unique.
 static NEXT_BUYER_NUMBER: AtomicU64 = AtomicU64::new(0);
 
-/// A cluster with its limits on, and the products `gone` (sold out) and `plenty` (in stock).
+/// A cluster with its rate and connection limits enabled, and two products: `gone` (sold out) and `plenty`
+/// (in stock).
 pub(super) struct ClusterFixture {
     server: ServerProcess,
     pub(super) address: SocketAddr,
@@ -44,7 +47,7 @@ pub(super) struct ClusterFixture {
 /// Outcomes per second.
 #[derive(Clone, Copy, Default, Serialize)]
 pub(super) struct OutcomeRates {
-    /// `sold_out` responses: the attempts that the cluster decided.
+    /// `sold_out` responses: the requests that the cluster processed instead of shedding them.
     pub(super) refusals: f64,
     /// Other responses, such as `overloaded`.
     pub(super) shed: f64,
@@ -68,7 +71,8 @@ impl ClusterFixture {
         let limits: Vec<_> =
             limits.iter().filter_map(|&(name, value)| Some((name, value?.to_string()))).collect();
         let settings: Vec<_> = limits.iter().map(|(name, value)| (*name, value.as_str())).collect();
-        // `ServerProcess::start_cluster_with_flags` adds `--limits` itself if a limit is set.
+        // `--limits` enables the cluster's limits. `start_cluster_with_flags` adds that flag itself if
+        // `settings` contains a limit.
         let server = ServerProcess::start_cluster_with_flags(
             binary,
             if settings.is_empty() { &["--limits"] } else { &[] },
@@ -92,8 +96,8 @@ impl ClusterFixture {
         }
     }
 
-    /// Returns a request from the shop's backend on behalf of `buyer`. The buyer's id is also the idempotency
-    /// key.
+    /// Returns the text of a POST request that uses the service token to act on behalf of `buyer`. The
+    /// buyer's id is also the idempotency key.
     pub(super) fn format_request(&self, path: &str, buyer: &str, body: &str) -> String {
         format!(
             "POST {path} HTTP/1.1\r\nhost: shop\r\nauthorization: Bearer {}\r\nbuyer-id: {buyer}\r\n\
@@ -103,8 +107,8 @@ impl ClusterFixture {
         )
     }
 
-    /// Measures a crowd of `count` clients for `duration`. Runs `meanwhile` on another thread from the start
-    /// of the measurement, and keeps up the load until `meanwhile` returns.
+    /// Measures a crowd of `count` clients for `duration`. Runs `concurrent_work` on another thread from the
+    /// start of the measurement, and keeps up the load until `concurrent_work` returns.
     pub(super) fn run_load<T: Send + 'static>(
         &self,
         count: usize,
@@ -145,7 +149,6 @@ pub(super) fn current_thread_runtime() -> Runtime {
     Builder::new_current_thread().enable_all().build().unwrap()
 }
 
-/// Returns a new buyer id.
 pub(super) fn next_buyer_id() -> [u8; 12] {
     zero_padded_digits(NEXT_BUYER_NUMBER.fetch_add(1, Ordering::Relaxed))
 }
@@ -175,7 +178,7 @@ impl ReserveTemplate {
     }
 }
 
-/// Sends attempts until the task is dropped. Ignores `Retry-After`.
+/// Sends reservation requests until the task is dropped. Ignores `Retry-After`.
 async fn send_in_loop(
     mut client: ReconnectingClient,
     mut template: ReserveTemplate,
@@ -192,7 +195,8 @@ async fn send_in_loop(
         counts.reconnects += f64::from(!client.is_connected());
         totals.set(counts);
         if result.is_err() {
-            // A failure without I/O would otherwise keep the other tasks from running.
+            // A request can fail without awaiting any I/O. Yield, so that this loop does not starve the other
+            // tasks.
             tokio::task::yield_now().await;
         }
     }

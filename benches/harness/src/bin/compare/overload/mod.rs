@@ -1,4 +1,6 @@
-//! Overload by clients that ignore `Retry-After` and reconnect at once, while buyers who hold a unit pay.
+//! Benchmarks a node that is overloaded by clients that request a sold-out product, ignore `Retry-After` and
+//! reconnect at once. Meanwhile other buyers pay for their reservations, to measure whether payments still
+//! get through.
 
 mod client;
 pub(crate) mod connections;
@@ -18,7 +20,7 @@ use self::client::ReconnectingClient;
 use self::load::{ClusterFixture, OutcomeRates, current_thread_runtime, next_buyer_id};
 use crate::report::{RatioRow, Report, format_thousands};
 
-/// Time between payments. The rate is within the provider simulator's limit.
+/// Time between payments. It keeps the payment rate within the rate limit of the simulated payment provider.
 const PAYMENT_INTERVAL: Duration = Duration::from_millis(100);
 /// A payment that takes longer, including the time to connect, counts as failed.
 const PAYMENT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -34,15 +36,17 @@ pub(crate) struct Options {
     /// The node's `limits.connections`.
     #[arg(long, default_value_t = 4_000)]
     limit: usize,
-    /// Sizes of the crowd, in percent of the limit. The others are compared with the first.
+    /// Numbers of clients to test, in percent of the connection limit. Each result is compared with the
+    /// first.
     #[arg(long, value_delimiter = ',', default_value = "50,125,200")]
     percent: Vec<usize>,
-    /// The node's `limits.in_flight`. Below the connection limit, it makes the node shed attempts.
+    /// The node's `limits.in_flight`. A value below the connection limit makes the node shed reservation
+    /// requests.
     #[arg(long)]
     in_flight: Option<usize>,
 }
 
-/// The measurements for one size of the crowd.
+/// The measurements for one number of clients.
 #[derive(Default, Serialize)]
 struct ClientCountResults {
     clients: usize,

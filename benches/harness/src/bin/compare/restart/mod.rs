@@ -1,8 +1,9 @@
 //! Measures how long a three-node cluster with many live (not archived) orders takes to restart.
 //!
-//! Each binary fills its own cluster through the API. The clusters then take turns, so only one runs at a
-//! time. A restart lasts from starting the nodes until every node has answered a linearizable read (a
-//! different shard per node). The files stay in the page cache.
+//! Each flashsale binary under test gets its own cluster, which is filled with orders through the API. The
+//! clusters take turns, so only one runs at a time. A restart is timed from starting the nodes until every
+//! node has answered a linearizable read (of a different shard per node). The data files stay in the page
+//! cache.
 
 mod orders;
 
@@ -37,7 +38,7 @@ pub(crate) struct Options {
     data: Option<PathBuf>,
 }
 
-/// One restart, in seconds.
+/// The duration of one restart, in seconds.
 #[derive(Clone, Copy, serde::Serialize)]
 struct RestartTiming {
     elapsed: f64,
@@ -45,7 +46,7 @@ struct RestartTiming {
     cpu: f64,
 }
 
-/// One binary's samples, for each of [`STOP_METHODS`].
+/// One binary's restart timings, with one list for each of [`STOP_METHODS`].
 type TimingsByStopMethod = [Vec<RestartTiming>; STOP_METHODS.len()];
 
 pub(crate) fn run(options: &Options, binary: &Path) -> Report {
@@ -67,8 +68,9 @@ pub(crate) fn run(options: &Options, binary: &Path) -> Report {
                     sample.elapsed
                 );
                 samples[index].push(sample);
-                // Stop with the signal that the next sample measures. The first sample of a round needs a
-                // graceful stop, which both the previous round and `filled_cluster` end with.
+                // Stop the cluster in the way that its next restart is meant to follow. A round's first
+                // restart must follow a graceful stop. Both the previous round and `filled_cluster` end with
+                // one.
                 cluster.stop(STOP_METHODS[(index + 1) % STOP_METHODS.len()].1);
             }
         }

@@ -1,5 +1,6 @@
-//! Places and verifies the orders. Each shard has one product, which costs nothing and sells out. Each order
-//! has its own buyer and idempotency key, and its reservation stays in the shard's state.
+//! Places and verifies the orders of the restart benchmark. Each shard has one product, which costs nothing
+//! and sells out. Each order has its own buyer and idempotency key, and its reservation stays in the shard's
+//! state.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -18,7 +19,8 @@ use crate::cluster::{Cluster, DEFAULT_NODE_COUNT};
 const CONNECTIONS_PER_SHARD: usize = 300;
 /// How long a request is retried.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(600);
-/// Delay between requests to a node that is not ready. It is short, because it adds to the measured time.
+/// Delay between requests to a node that is not ready. It is short, because it adds to the measured restart
+/// time.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const ORDER_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -85,7 +87,7 @@ fn request_product(cluster: &mut Cluster, shard: u16, method: Method, body: Opti
 /// Makes purchases concurrently. `connections(shard)` yields one iterator per connection, with the numbers of
 /// the orders that the connection places.
 fn purchase_all<C: Iterator<Item: Iterator<Item = u64>>>(cluster: &Cluster, connections: impl Fn(u16) -> C) {
-    // Each request goes to the shard's preferred leader, which saves forwarding it.
+    // Node N is the preferred leader of shard N. Sending the requests there avoids forwarding between nodes.
     let clients = (0..DEFAULT_NODE_COUNT).flat_map(|shard| {
         connections(shard).map(move |numbers| purchase(cluster.http_address(shard), shard, numbers))
     });
@@ -109,7 +111,7 @@ async fn purchase(address: SocketAddr, shard: u16, numbers: impl Iterator<Item =
             if response.starts_with(b"HTTP/1.1 201") {
                 break;
             }
-            // A change of leader or load shedding fails a request, and the key makes its retry safe.
+            // A change of leader or load shedding can fail a request. The idempotency key makes a retry safe.
             let can_retry = response.starts_with(b"HTTP/1.1 5") && Instant::now() < deadline;
             assert!(can_retry, "a purchase failed: {}", String::from_utf8_lossy(&response));
             tokio::time::sleep(ORDER_RETRY_INTERVAL).await;

@@ -1,5 +1,4 @@
-//! Measures how more nodes, more lanes and a gateway spread the CPU time of a reservation attempt over the
-//! nodes. A lane is one shard's share of a product's stock. A gateway is a node without replicas.
+//! Measures how the CPU time of a reservation request is spread over the nodes as the cluster scales out.
 
 use std::path::Path;
 
@@ -33,8 +32,8 @@ pub(super) fn compare_node_counts(options: &LoadOptions, binary: &Path) -> Repor
     case::audit_and_report(&mut fixtures, &cases, vec![row])
 }
 
-/// Compares a product with six lanes and a product with one lane. Each has its own cluster, so that the cost
-/// of moving stock between the six lanes does not count for the single lane.
+/// Compares a product whose stock is split over six shards (six lanes) with a product on one shard. Each has
+/// its own cluster, so that stock transfers between the six lanes do not affect the single lane's cost.
 pub(super) fn compare_lane_counts(options: &LoadOptions, binary: &Path) -> Report {
     const LANE_CASES: [(&str, u16); 2] = [("6 lanes", 6), ("1 lane", 1)];
     let mut fixtures = LANE_CASES
@@ -54,7 +53,7 @@ pub(super) fn compare_lane_counts(options: &LoadOptions, binary: &Path) -> Repor
         }
         loads.push((format!("batched holds, {name}"), fixture, holds));
     }
-    // Loads that are compared run one after the other.
+    // Sort so that the two loads of each comparison are adjacent and run one after the other.
     loads.sort_by_key(|(_, _, load)| (load.expected_status, load.endpoint == ReserveEndpoint::Single));
     let cases = case::measure_in_alternating_rounds(&loads, options);
     let mut rows = vec![cases[0].cpu_ratio_row(
@@ -74,8 +73,8 @@ pub(super) fn compare_lane_counts(options: &LoadOptions, binary: &Path) -> Repor
     case::audit_and_report(&mut fixtures, &cases, rows)
 }
 
-/// Compares attempts sent to a gateway with attempts sent to the leader. All are for shard 0, so each node
-/// has exactly one role: leader, follower or gateway.
+/// Compares requests sent to a gateway (a node without replicas) with requests sent to the leader. All
+/// requests are for shard 0, so each node has exactly one role: leader, follower or gateway.
 pub(super) fn compare_gateway_with_leader(options: &LoadOptions, binary: &Path) -> Report {
     const LEADER: u16 = 0;
     const GATEWAY: u16 = DEFAULT_NODE_COUNT;

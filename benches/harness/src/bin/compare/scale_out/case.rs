@@ -1,4 +1,4 @@
-//! A closed-loop load on a cluster, and what it costs each node.
+//! Runs closed-loop reservation load on a cluster, and measures throughput, latency and each node's CPU time.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use super::LoadOptions;
 use super::fixture::ClusterFixture;
 use crate::report::{RatioRow, Report, format_thousands};
 
-/// The reservation endpoint to call: one attempt per request, or a batch of attempts.
+/// The endpoint to call. An HTTP request carries either one reservation attempt or a batch of them.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum ReserveEndpoint {
     Single,
@@ -28,15 +28,15 @@ impl ReserveEndpoint {
 
 pub(super) struct Load {
     pub(super) products: Vec<String>,
-    /// The status that every attempt should have.
+    /// The HTTP status that every reservation attempt should get.
     pub(super) expected_status: u16,
     pub(super) endpoint: ReserveEndpoint,
     /// The nodes that the clients are spread over.
     pub(super) nodes: Vec<u16>,
 }
 
-/// The results of one round. CPU times are listed by node, in microseconds per attempt that had the expected
-/// status.
+/// The results of one round of load. `attempts` counts the reservation attempts that got the expected status,
+/// and `failed` counts the rest. CPU times are listed by node, in microseconds per successful attempt.
 #[derive(Clone, Serialize)]
 pub(super) struct RoundResult {
     pub(super) attempts: u64,
@@ -53,7 +53,7 @@ impl RoundResult {
     pub(super) fn join(parts: &[RoundResult]) -> RoundResult {
         let attempts = parts.iter().map(|part| part.attempts).sum();
         let mean = |times: fn(&RoundResult) -> &[f64]| {
-            // A part without attempts has no time per attempt.
+            // Skip parts without attempts, because their time per attempt is undefined.
             let nonempty_parts = || parts.iter().filter(|part| part.attempts > 0);
             let total = |node: usize| {
                 nonempty_parts().map(|part| times(part)[node] * part.attempts as f64).sum::<f64>()
@@ -89,7 +89,7 @@ impl RoundResult {
 }
 
 impl Load {
-    /// Returns a load that sends batches of holds for `products` to all of the cluster's initial nodes.
+    /// Returns a load that reserves `products` in batches, through all of the cluster's initial nodes.
     pub(super) fn batched_holds(fixture: &ClusterFixture, products: Vec<String>) -> Load {
         Load {
             products,
@@ -147,7 +147,7 @@ impl Load {
     }
 }
 
-/// The rounds of one load on one cluster.
+/// The results of all rounds of one load on one cluster.
 pub(super) struct LoadCase {
     pub(super) name: String,
     pub(super) rounds: Vec<RoundResult>,
@@ -167,7 +167,7 @@ pub(super) fn measure_in_alternating_rounds(
             let (_, fixture, load) = &loads[index];
             let result = load.connect(fixture, options)(options.run.round_duration());
             cases[index].rounds.extend((round > 0).then_some(result));
-            // An unoptimized build may never become idle.
+            // Quick runs skip the wait, because they may use an unoptimized build that never becomes idle.
             if !options.run.quick {
                 fixture.wait_until_idle();
             }
@@ -201,7 +201,7 @@ impl LoadCase {
         (0..times(&self.rounds[0]).len()).map(|node| self.median(|round| times(round)[node])).collect()
     }
 
-    /// Returns the ratio of a CPU time to that of `baseline`.
+    /// Returns a report row that divides this case's CPU time by that of `baseline`. `cpu` selects the time.
     pub(super) fn cpu_ratio_row(
         &self,
         baseline: &LoadCase,
@@ -217,7 +217,7 @@ impl LoadCase {
         }
     }
 
-    /// Returns the ratio of the throughput to that of `baseline`.
+    /// Returns a report row that divides this case's throughput by that of `baseline`.
     pub(super) fn throughput_ratio_row(&self, baseline: &LoadCase, target: &'static str) -> RatioRow {
         RatioRow {
             measurement: format!("Throughput: {} ÷ {}", self.name, baseline.name),
@@ -254,7 +254,7 @@ pub(super) fn report(cases: &[LoadCase]) -> Report {
     Report { text, json: json!({ "loads": results }), rows: Vec::new() }
 }
 
-/// Audits `fixtures`, and reports them with their cases and ratios.
+/// Audits each cluster in `fixtures`, and returns one report with `cases`, `rows` and the audit results.
 pub(super) fn audit_and_report(
     fixtures: &mut [ClusterFixture],
     cases: &[LoadCase],

@@ -12,7 +12,8 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
 const CHUNK_BYTES: usize = 64 << 10;
-/// Maximum chunks in flight in one direction of a connection. A node sends far fewer within one delay.
+/// Maximum chunks in flight in one direction of a connection. The cluster nodes that use the proxies send far
+/// fewer chunks during one delay, so this limit does not slow them down.
 const IN_FLIGHT_CHUNKS_MAX: usize = 8_192;
 
 /// Running proxies, which stop on drop.
@@ -32,7 +33,8 @@ impl DelayProxies {
             let address = listener.local_addr().unwrap();
             runtime.spawn(async move {
                 loop {
-                    // A connection fails if its target has not started yet, and the node then reconnects.
+                    // The result is ignored. Proxying fails if the target has not started yet, and the client
+                    // then reconnects.
                     tokio::spawn(proxy(listener.accept().await.unwrap().0, target, delay));
                 }
             });
@@ -64,7 +66,8 @@ async fn relay(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, delay: Duration)
     };
     let write = async move {
         while let Some((due, bytes)) = chunks.recv().await {
-            // A timer rounds up to a millisecond, even for a time that has passed.
+            // Skip the sleep if the chunk is already due: a tokio timer rounds up to a millisecond, even for
+            // a time that has passed.
             if due > Instant::now() {
                 sleep_until(due).await;
             }

@@ -1,4 +1,5 @@
-//! A running cluster, its products, and the number of holds that its audit must find.
+//! A running cluster for benchmarks. It counts the holds (unpaid reservations) that clients are granted, and
+//! checks that count against the cluster's audit endpoint.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -22,10 +23,11 @@ pub(super) const AMPLE_STOCK: u64 = 999_000_000;
 /// Time limit for each wait and each retried request.
 pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// Delay before a failed hold is retried. It is short, because it adds to the measured failover time.
+/// Delay before a failed reservation is retried. It is short, because the failover benchmark measures the
+/// time until a retry succeeds.
 const RETRY_INTERVAL: Duration = Duration::from_millis(10);
-/// How long the leaders must stay unchanged to count as stable. It is longer than a leader waits before it
-/// transfers leadership to the preferred node.
+/// How long the leaders must stay unchanged to count as stable. It exceeds the delay after which a leader
+/// hands its shard over to the shard's preferred leader.
 const STABLE_DURATION: Duration = Duration::from_secs(4);
 const CREATE_THREADS: usize = 16;
 const BATCH_SIZE_MAX: usize = 1_000;
@@ -35,12 +37,12 @@ pub(super) struct ClusterFixture {
     pub(super) cluster: Cluster,
     /// Time from starting the nodes until all were ready and every shard had a leader.
     pub(super) startup_duration: Duration,
-    /// The shards before any load.
+    /// The status of each shard before any load.
     pub(super) initial_shards: Vec<ShardStatus>,
     /// The resident memory of each node before any load, in MiB.
     pub(super) idle_mib: Vec<f64>,
     granted_holds: Cell<u64>,
-    /// Attempts that should have been granted and failed. Each may have created a hold.
+    /// The number of reservation requests that failed unexpectedly. Each may still have created a hold.
     failed_holds: Cell<u64>,
     client: Client,
     /// The node that gets the admin requests.
@@ -62,7 +64,7 @@ struct ShardMember {
 }
 
 impl ShardStatus {
-    /// Returns the leader's node number, which is one less than its node id.
+    /// Returns the leader's zero-based node number, which is one less than its node id.
     pub(super) fn leader(&self) -> u16 {
         self.leader.unwrap() - 1
     }
@@ -74,8 +76,8 @@ impl ShardStatus {
 }
 
 impl ClusterFixture {
-    /// Starts a cluster with `round_trip` between its zones, and waits until its leaders are balanced and
-    /// stable.
+    /// Starts a cluster, and waits until its leaders are balanced and stable. `round_trip` is the network
+    /// delay to simulate between nodes in different availability zones.
     pub(super) fn start(
         name: String,
         binary: &Path,
@@ -186,7 +188,7 @@ impl ClusterFixture {
         let mut ids = product_ids(prefix, self.cluster.topology.shards);
         ids.truncate(count.into());
         let price = json!({ "amount": 1_999, "currency": "usd" });
-        // No hold expires before the audit.
+        // Holds last a day, so that none expires before the audit.
         let terms = json!({
             "name": prefix, "price": price, "stock": stock, "lanes": lanes, "payment": "external", "hold_seconds": 86_400
         });
@@ -263,7 +265,8 @@ impl ClusterFixture {
         terms(&self.wait_for_leaders()) - terms(&self.initial_shards)
     }
 
-    /// Panics unless the audit is clean and recounts as many holds as the clients were granted.
+    /// Panics unless the cluster's audit finds no violations and counts as many holds as the clients were
+    /// granted. Each failed request may account for one more hold.
     pub(super) fn assert_audit_clean(&self) {
         let (name, audit) = (&self.name, self.admin_caller()(Method::GET, "audit", None));
         assert!(
@@ -302,7 +305,8 @@ impl ClusterFixture {
     }
 }
 
-/// Returns a product id for each shard, in shard order. The mapping is the same in every release.
+/// Returns a product id for each shard, in shard order. It repeats the server's hash from product id to
+/// shard, which is the same in every release.
 fn product_ids(prefix: &str, shards: u16) -> Vec<String> {
     let (mut by_shard, mut number) = (BTreeMap::new(), 0);
     while by_shard.len() < usize::from(shards) {

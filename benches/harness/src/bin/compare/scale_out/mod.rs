@@ -1,6 +1,7 @@
-//! Scenarios for clusters with more nodes, lanes (a product's stock split over shards), gateways, zones or
-//! shards. All nodes share this machine, so more capacity shows as less CPU time on the busiest node, not as
-//! more throughput.
+//! Benchmarks clusters with more nodes, stock lanes, gateways, zones or shards.
+//!
+//! All nodes share this machine, so more capacity shows as less CPU time on the busiest node, not as more
+//! throughput.
 
 mod capacity;
 mod case;
@@ -20,17 +21,19 @@ use crate::cluster::Topology;
 
 #[derive(Subcommand)]
 pub(crate) enum Scenario {
-    /// Holds on six nodes, beside three.
+    /// Compare the cost of granting reservations on six nodes and on three.
     Nodes(LoadOptions),
-    /// Holds and refusals of one product with six lanes, beside one lane.
+    /// Compare granted and refused reservation requests for a product whose stock is split across six shards
+    /// (lanes) and for a product on one shard.
     Lanes(LoadOptions),
-    /// What a leader, a follower and a gateway spend on an attempt, with and without the gateway.
+    /// Measure each node's CPU time per reservation request, sent either directly to the leader or through a
+    /// gateway (a node without replicas).
     Gateway(LoadOptions),
-    /// Holds while replicas move to a new node, beside holds before that.
+    /// Compare reservation throughput before and while replicas move to a new node.
     Moves(replica_moves::Options),
-    /// Latency and throughput with a delay between three zones.
+    /// Measure latency and throughput with a network delay between three zones.
     Regions(regions::Options),
-    /// Start, idle cost, throughput and failover by number of shards.
+    /// Measure startup time, idle cost, throughput and failover time for different numbers of shards.
     Shards(shards::Options),
 }
 
@@ -39,21 +42,21 @@ pub(crate) enum Scenario {
 pub(crate) struct LoadOptions {
     #[command(flatten)]
     run: RunOptions,
-    /// Number of clients of the single route.
+    /// Number of clients that send one reservation request at a time.
     #[arg(long, default_value_t = 256, value_parser = value_parser!(u16).range(1..))]
     connections: u16,
-    /// Number of attempts in a batch.
+    /// Number of reservation requests in a batch.
     #[arg(long, default_value_t = batch::DEFAULT_SIZE, default_value_if("quick", "true", "12"))]
     #[arg(value_parser = value_parser!(u16).range(1..=1_000))]
     batch_size: u16,
     /// Number of clients that send batches.
     #[arg(long, default_value_t = 24, value_parser = value_parser!(u16).range(1..))]
     batch_connections: u16,
-    /// Each node's `limits.threads`. With 2, the main thread serves no HTTP requests.
+    /// Each node's `limits.threads` setting. With 2 threads, the main thread serves no HTTP requests.
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u16).range(1..))]
     threads: u16,
-    /// `cluster.heartbeat` in milliseconds; elections start after 3 to 6 times as long [default: 100, or twice the
-    /// round trip if that is longer].
+    /// The `cluster.heartbeat` setting in milliseconds. The election timeout is 3 to 6 times as long
+    /// [default: 100, or twice the round trip between zones if that is longer].
     #[arg(long, value_parser = value_parser!(u64).range(10..=10_000))]
     heartbeat_ms: Option<u64>,
 }

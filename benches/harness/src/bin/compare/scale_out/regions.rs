@@ -1,4 +1,5 @@
-//! Measures six nodes in three zones, with the same round trip between any two zones and none within a zone.
+//! Measures the reservation performance of six nodes in three zones. The simulated round-trip time is the
+//! same between any two zones, and zero within a zone.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -23,7 +24,8 @@ const ZONES: u16 = 3;
 pub(crate) struct Options {
     #[command(flatten)]
     pub(super) load: LoadOptions,
-    /// Round trips between zones, in milliseconds. The others are compared with the first.
+    /// Round-trip times between zones, in milliseconds. The results for each later value are compared with
+    /// those for the first value.
     #[arg(
         long,
         value_delimiter = ',',
@@ -44,7 +46,8 @@ pub(super) fn run(Options { load: options, round_trips }: &Options, binary: &Pat
             _ => fixture.create_sold_out_product(1),
         };
         let products = Vec::from_iter(fixtures.iter().map(create));
-        // The clients' nodes are given as offsets from the leader's number. Offset 1 is in another zone.
+        // Each range selects the nodes that clients connect to, as offsets from the leader's node number. The
+        // node at offset 1 is in a different zone than the leader.
         let client_locations = [
             (ReserveEndpoint::Single, "at the leader", 0..1),
             (ReserveEndpoint::Single, "in another zone", 1..2),
@@ -86,7 +89,8 @@ pub(super) fn run(Options { load: options, round_trips }: &Options, binary: &Pat
 
 fn start_cluster(options: &LoadOptions, binary: &Path, round_trip_ms: u64) -> ClusterFixture {
     let topology = options.topology(NODES, NODES);
-    // The round trip must be shorter than three quarters of the heartbeat interval.
+    // A leader needs each response within three quarters of the heartbeat interval, so make the interval at
+    // least twice the round-trip time.
     let heartbeat_ms = options.heartbeat_ms.unwrap_or(topology.heartbeat_ms.max(2 * round_trip_ms));
     let topology = Topology { zones: Some(ZONES), heartbeat_ms, ..topology };
     let name = format!("{round_trip_ms} ms (heartbeat {heartbeat_ms} ms)");

@@ -1,6 +1,7 @@
 //! Measures throughput while a fourth node takes over a quarter of the replicas in a three-node cluster.
 //!
-//! Each round has a new cluster, because the holds that one round adds would make the next move longer.
+//! Each round starts a new cluster. Otherwise the reservations from earlier rounds would make the replicas
+//! larger and slower to move.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -16,9 +17,9 @@ use crate::cluster::DEFAULT_NODE_COUNT;
 use crate::report::Report;
 
 const SHARDS: u16 = 12;
-/// The new node's number.
+/// The zero-based number of the node that joins the cluster.
 const SPARE_NODE: u16 = DEFAULT_NODE_COUNT;
-/// Length of the baseline, in intervals of `--seconds`.
+/// How long throughput is measured before the replicas move, in intervals of `--seconds`.
 const BASELINE_INTERVALS: usize = 3;
 
 #[derive(Args)]
@@ -26,7 +27,7 @@ const BASELINE_INTERVALS: usize = 3;
 pub(crate) struct Options {
     #[command(flatten)]
     pub(super) load: LoadOptions,
-    /// Number of holds in the cluster before the baseline is measured.
+    /// Number of reservations to create before the measurement starts.
     #[arg(long, default_value_t = 500_000, default_value_if("quick", "true", "1000"))]
     holds: u64,
 }
@@ -76,7 +77,7 @@ pub(super) fn run(options: &Options, binary: &Path) -> Report {
     Report::join([case::report(&cases), moves].into_iter().chain(audits))
 }
 
-/// Returns the intervals before and during the move.
+/// Adds the spare node under load. Returns the results of the intervals before and while the replicas move.
 fn measure(
     fixture: &mut ClusterFixture,
     Options { load: options, holds }: &Options,
@@ -93,8 +94,8 @@ fn measure(
     let status = loop {
         let round = run(interval);
         let status = command.try_wait().unwrap();
-        // Discard the interval in which the move ended, unless it is the only interval. Its time after the
-        // move would inflate the throughput.
+        // Discard the interval in which the move ended, unless it is the only interval. The part of it after
+        // the move would inflate the throughput.
         during.extend((status.is_none() || during.is_empty()).then_some(round));
         if let Some(status) = status {
             break status;

@@ -1,6 +1,7 @@
-//! Measures three nodes with different numbers of shards. Each shard has one product.
+//! Benchmarks a three-node cluster with different numbers of shards. Each shard has one product.
 //!
-//! Only one cluster runs at a time, because many idle shards would take CPU time from the others.
+//! Only one cluster runs at a time, because an idle cluster with many shards would take CPU time from the
+//! cluster being measured.
 
 use std::path::Path;
 use std::time::Instant;
@@ -21,7 +22,7 @@ use crate::report::Report;
 pub(crate) struct Options {
     #[command(flatten)]
     pub(super) load: LoadOptions,
-    /// Numbers of shards. The others are compared with the first.
+    /// Shard counts to measure. The first count is the baseline for the others.
     #[arg(
         long,
         value_delimiter = ',',
@@ -38,9 +39,9 @@ struct ClusterMeasurement {
     start_seconds: f64,
     idle_percent_of_core: f64,
     idle_mib: f64,
-    /// Elections before the leader is killed.
+    /// Number of Raft elections before the benchmark kills the leader of shard 0.
     elections: u64,
-    /// Time from killing the leader of shard 0 until every shard has granted a hold.
+    /// Time from that kill until every shard has granted a reservation.
     failover_ms: f64,
 }
 

@@ -1,6 +1,8 @@
-//! The model of a product group's draw (lottery). The leader supplies the commitment (a hash of the entries),
-//! the randomness beacon's signature and the ranking. The engine does not verify them, so the model accepts
-//! any values.
+//! The reference model of a product group's lottery draw, against which the engine is tested.
+//!
+//! Commands from the shard's leader supply the commitment (a hash of the entries), the randomness beacon's
+//! signature and the ranking of the entries. The engine does not verify them, so the model accepts any
+//! values.
 
 use std::collections::BTreeMap;
 
@@ -21,13 +23,13 @@ pub(crate) struct Draw {
     pub(super) group: GroupId,
     pub(crate) settings: DrawSettings,
     pub(crate) phase: DrawPhase,
-    /// False once the group has left draw mode.
+    /// False once the product group has switched to another way of selling, such as a queue.
     pub(super) is_current_mode: bool,
-    /// The entries stay here after the draw is purged, because the view still counts them.
+    /// The entries stay here in the `Purged` phase, because [`Draw::view`] still counts them.
     entries: Vec<DrawEntrant>,
     /// The number of entries ever added.
     join_count: u32,
-    /// The available units when entries closed.
+    /// The available units of each product when the draw stopped accepting entries.
     stock: BTreeMap<ProductId, u64>,
     commitment: Option<([u8; 32], UnixMillis)>,
     signature: Option<[u8; 48]>,
@@ -149,7 +151,7 @@ impl ModelShard {
         })
     }
 
-    /// Refuses a change of the stock or the limits that a draw depends on.
+    /// Refuses a change to a product's stock or limits while its draw is closed but not yet decided.
     pub(crate) fn check_not_frozen(&self, product: &ProductId, refusals: &mut Refusals) {
         if let Some(draw) = self.draw(product.group()).filter(|draw| draw.is_frozen()) {
             refusals.add(list_conflict(WaitingListConflict::DrawPhase(draw.phase)));
@@ -242,7 +244,8 @@ impl ModelShard {
         self.allocate_draw(id, &[])
     }
 
-    /// Accepts only the next part of a ranking, so that no entry is decided twice.
+    /// Accepts only undecided entries that continue the ranking at position `start`, so that no entry is
+    /// decided twice. `start` must equal the number of entries decided so far.
     pub(super) fn check_allocate(&self, id: WaitingListId, start: u32, numbers: &[u32]) -> RefusalOr {
         let draw = self.draw_in_phase(id, DrawPhase::Allocating)?;
         let listed_undecided = draw.undecided_numbers().into_iter().filter(|number| numbers.contains(number));

@@ -1,6 +1,6 @@
-//! The model of queues, waitlists and draws (lotteries), which control buyers' access to stock. Each is a
-//! list of entries in the order in which they are served, so a buyer's position is an index, and the entry to
-//! serve is found by a scan from the front.
+//! The reference model of queues, waitlists and draws (lotteries), against which tests compare the engine.
+//! These waiting lists decide which buyers may reserve. Each list keeps its entries in serving order, so a
+//! buyer's position is an index.
 
 mod draw;
 mod mode;
@@ -27,8 +27,8 @@ use super::records::{DAY_MS, add_millis};
 use super::refusals::Refusals;
 use crate::fixtures::{parse_valid, reserve_one_unit};
 
-/// Retention period of a finished draw, and of entries that are still waiting after a sale has ended or a
-/// queue's group has sold out.
+/// Retention period of a finished draw, and of entries that are still waiting after a sale has ended or all
+/// products behind a queue have sold out.
 const LIST_RETENTION_MS: u64 = 30 * DAY_MS;
 
 type RefusalOr<T = ()> = Result<T, Refusal>;
@@ -41,7 +41,7 @@ pub(crate) struct WaitingLists {
     pub(crate) draws: Vec<Draw>,
     /// The number of lists ever created, which is the id of the next one.
     pub(crate) created_count: WaitingListId,
-    /// The admissions, offers, wins and losses since the last comparison.
+    /// The events that the lists have emitted since the model was last compared with the engine.
     pub(crate) events: Vec<WaitingListEvent>,
 }
 
@@ -52,8 +52,8 @@ impl WaitingLists {
     }
 }
 
-/// A buyer's turn in a queue or on a waitlist, earliest first. The last field of each variant is the number
-/// of earlier joins of the list.
+/// A buyer's turn in a queue or on a waitlist, earliest first. The last field of each variant counts the
+/// buyers who joined the list earlier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum ServeOrder {
     /// Admitted by an operator.
@@ -140,7 +140,7 @@ impl ModelShard {
         }
     }
 
-    /// Executes a command. Its result includes the admissions and offers that it causes.
+    /// Executes a command. The result reflects any buyers that the command caused to be served.
     pub(crate) fn execute_waiting_list_command(&mut self, command: &WaitingListCommand) -> CommandSuccess {
         let group = match command {
             WaitingListCommand::SetMode { group, mode, .. } => {
@@ -204,8 +204,8 @@ impl ModelShard {
         CommandSuccess::Entry(Box::new(self.entry(&list, buyer).expect("the buyer has just joined")))
     }
 
-    /// Makes all offers, admissions and draw phase changes that are due. Waitlists go first, so that a queue
-    /// sees only the units that they leave.
+    /// Serves all buyers whose turn has come, and advances the draws. Waitlists go first, so that a queue
+    /// sees only the units that the waitlists leave.
     pub(crate) fn advance_waiting_lists(&mut self) {
         self.advance_waitlists();
         self.advance_queues();
@@ -218,7 +218,7 @@ impl ModelShard {
         queues.chain(self.waiting_lists.draws.iter().flat_map(Draw::deadlines)).filter(|&at| at > self.now)
     }
 
-    /// Returns the work that waits for the leader, oldest list first.
+    /// Returns the queue shuffles and draws that the shard's leader must advance, oldest list first.
     pub(crate) fn waiting_list_tasks(&self) -> Vec<WaitingListTask> {
         let shuffles = self.waiting_lists.queues.iter().filter(|queue| self.check_shuffle(queue.id).is_ok());
         let shuffles = shuffles.map(|queue| {
@@ -270,7 +270,7 @@ impl ModelShard {
             .collect()
     }
 
-    /// Refuses a buyer who may not take units under the mode of the product's group.
+    /// Adds a refusal if the product is sold by queue or draw and the buyer has not been admitted.
     pub(crate) fn check_admitted(&self, product: &ProductId, buyer: &BuyerId, refusals: &mut Refusals) {
         let mode = self.mode(product.group());
         let status = self.queue(product.group()).and_then(|queue| queue.status_of(buyer));
@@ -280,7 +280,7 @@ impl ModelShard {
         );
     }
 
-    /// Returns whether one of the buyer's entries can still lead to units.
+    /// Returns whether the buyer is admitted, or is waiting in a list whose sale has not ended.
     pub(crate) fn is_waiting(&self, buyer: &BuyerId) -> bool {
         let entries = self.entries().into_iter().filter(|(_, owner)| owner == buyer);
         entries.filter_map(|(list, _)| self.entry(&list, buyer).ok()).any(|entry| {
@@ -300,7 +300,7 @@ impl ModelShard {
         }
     }
 
-    /// Updates the entries of a buyer whose hold has just ended.
+    /// Updates the entries of a buyer whose reservation has just been paid, cancelled or expired.
     pub(crate) fn end_entries_of_hold(&mut self, id: ReservationId) {
         self.end_offer(id);
         let hold = &self.reservations[&id];
@@ -346,13 +346,14 @@ impl ModelShard {
         product.archived_at.or(product.terms.closes_at.filter(|&at| at <= self.now))
     }
 
-    /// Returns the end of a hold while it is live.
+    /// Returns the reservation's expiry time, or `None` if it is no longer held or being paid.
     fn hold_expires_at(&self, id: Option<ReservationId>) -> Option<UnixMillis> {
         self.reservations.get(&id?).filter(|hold| hold.status.is_live()).map(|hold| hold.expires_at)
     }
 
-    /// Reserves units for an offer or a win, under the reservation and order ids that the engine generated.
-    /// If the engine made no such reservation, the comparison of the events fails.
+    /// Reserves units for a buyer whom a waitlist serves or who won a draw. Uses the reservation and order
+    /// ids that the engine generated. If the engine made no such reservation, the test fails later, when it
+    /// compares the model's events with the engine's.
     fn reserve_for_entry(
         &mut self,
         (product, quantity): (&ProductId, u32),

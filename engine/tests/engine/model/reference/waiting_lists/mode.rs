@@ -1,5 +1,5 @@
-//! The model of changes to a product group's mode (open, queue or draw) and its settings. A draw is a
-//! lottery.
+//! The part of the tests' reference model that changes a product group's sale mode and the mode's settings.
+//! The sale mode is open (anyone may reserve), queue (a waiting room) or draw (a lottery).
 
 use engine::waiting_lists::{
     DrawPhase, EntryStatus, QueuePatch, QueueSettings, SaleMode, WaitingListConflict, WaitingListField,
@@ -37,15 +37,17 @@ impl ModelShard {
         }
         let places = |status| self.queue(group).map_or(0, |queue| u64::from(queue.count(status)));
         let mut discarded = undecided + places(EntryStatus::Waiting);
-        // Open mode takes nothing from admitted buyers, and keeps the waitlists.
+        // Switching to open mode costs admitted buyers nothing, because anyone may then reserve. It also
+        // keeps the waitlists. Any other mode discards both the admissions and the waitlists.
         if *mode != SaleMode::Open {
             discarded += places(EntryStatus::Admitted) + self.waitlisted_count(group);
         }
         require(force || discarded == 0, list_conflict(WaitingListConflict::BuyersWaiting(discarded)))
     }
 
-    /// Returns whether `mode` describes the current queue or draw. It describes a new list if it changes a
-    /// draw's closing time or randomness beacon round, or moves a past opening time into the future.
+    /// Returns whether setting `mode` keeps the product group's current queue or draw. The list is replaced
+    /// if `mode` moves a past opening time into the future. A draw is also replaced if `mode` changes its
+    /// closing time, or the round of the public randomness beacon that decides the winners.
     fn keeps_list(&self, group: &GroupId, mode: &SaleMode) -> bool {
         let reopens =
             |old: Option<UnixMillis>, new: Option<UnixMillis>| old <= Some(self.now) && new > Some(self.now);

@@ -1,6 +1,4 @@
-//! The model of a product group's queue (waiting room). A *place* is a buyer's entry in the queue. A *slot*
-//! is one of its `max_active` simultaneous admissions. A *presale* is an admission by an operator, and takes
-//! no slot.
+//! The reference model of a product group's queue (waiting room), which tests compare with the engine.
 
 use std::hash::Hasher;
 
@@ -19,24 +17,26 @@ use super::{
 use crate::model::reference::model_shard::ModelShard;
 use crate::model::reference::records::{DAY_MS, add_millis};
 
-/// The rate limit's burst allowance: how much unused time late admissions may make up for, in microseconds.
+/// The burst allowance of the admission rate. If admissions fall behind schedule, the queue may catch up on
+/// at most this much time.
 const RATE_TOLERANCE_US: u64 = 100_000;
 
 pub(crate) struct Queue {
     pub(crate) id: WaitingListId,
     pub(super) group: GroupId,
     pub(super) settings: QueueSettings,
-    /// Sorted by turn.
+    /// Sorted by `serve_order`.
     entries: Vec<QueueEntry>,
-    /// The number of places ever added.
+    /// The number of entries ever added.
     join_count: u32,
     seed: Option<[u8; 16]>,
     next_admission_us: u64,
-    /// For each admission from the queue: the buyer, and when the slot was taken and freed.
+    /// Each buyer admitted from the queue occupies one of `max_active` slots. This lists the buyer, the time
+    /// when the slot was taken and the time when it was freed.
     slots: Vec<(BuyerId, UnixMillis, Option<UnixMillis>)>,
-    /// The number of admissions that ended without a hold or an order although units were free.
+    /// The number of admitted buyers who let their time run out without reserving, although units were free.
     no_show_count: u64,
-    /// When the group sold out or ended, or when the last buyer joined after that.
+    /// When the product group sold out or its sale ended. A later join moves this to the time of the join.
     finished_at: Option<UnixMillis>,
 }
 
@@ -44,7 +44,8 @@ struct QueueEntry {
     buyer: BuyerId,
     serve_order: ServeOrder,
     status: EntryStatus,
-    /// When the admission ends, or the ended place is deleted. It has no meaning while the buyer waits.
+    /// When the admission ends or, after it has ended, when the entry is deleted. Unused while the buyer
+    /// waits.
     expires_at: UnixMillis,
 }
 
@@ -100,7 +101,7 @@ impl Queue {
         self.settings.admit_per_minute.map_or(0, |rate| 60_000_000_u64.div_ceil(rate.into()))
     }
 
-    /// Gives the buyer a new place that replaces any earlier place.
+    /// Gives the buyer a new entry that replaces any earlier one.
     fn add(
         &mut self,
         buyer: &BuyerId,
@@ -161,7 +162,6 @@ impl ModelShard {
             .any(|id| id.group() == group && self.is_on_sale(id) && self.available_units(id) > 0)
     }
 
-    /// Returns the first state that applies.
     pub(super) fn queue_state(&self, queue: &Queue) -> QueueState {
         let members = self.products.keys().filter(|id| id.group() == &*queue.group);
         let running: Vec<_> = members.filter(|id| self.sale_end(id).is_none()).collect();
@@ -263,7 +263,8 @@ impl ModelShard {
         self.require_queue(group).map(drop)
     }
 
-    /// Admits a buyer without a slot. An existing admission is never shortened, and is not announced again.
+    /// Admits a buyer whom an operator chose, without using a slot. If the buyer is already admitted, the
+    /// admission is never shortened and no second event is published.
     pub(super) fn admit_to_presale(
         &mut self,
         group: &GroupId,
@@ -308,7 +309,7 @@ impl ModelShard {
         queue.seed = Some(seed);
     }
 
-    /// Marks the buyer's place as done if it has `status`.
+    /// Marks the buyer's entry as done if it has `status`.
     pub(super) fn finish_queue_entry(&mut self, product: &ProductId, buyer: &BuyerId, status: EntryStatus) {
         if self.queue(product.group()).and_then(|queue| queue.status_of(buyer)) == Some(status) {
             let now = self.now;
@@ -335,7 +336,7 @@ impl ModelShard {
             .chain(self.next_admission_at(queue))
     }
 
-    /// Returns when the rate allows the next admission, if nothing else prevents it.
+    /// Returns when the admission rate allows the next admission, or `None` if something else prevents it.
     fn next_admission_at(&self, queue: &Queue) -> Option<UnixMillis> {
         let can_admit = queue.count(Waiting) > 0
             && queue.active_slot_count() < queue.settings.max_active
@@ -357,8 +358,8 @@ impl ModelShard {
         self.publish_entry_event(list, &buyer);
     }
 
-    /// Ends the admissions whose time is up. A buyer who had a slot but has no free unit to reserve does not
-    /// count in `no_show_count`, and waits again with the same turn.
+    /// Ends the admissions whose time is up. If no unit is free, a buyer who had a slot but reserved nothing
+    /// returns to the same position in the queue and does not count in `no_show_count`.
     fn end_admissions(&mut self, index: usize) {
         let (now, queue) = (self.now, &self.waiting_lists.queues[index]);
         let has_ended = self.queue_state(queue) == QueueState::Ended;
@@ -402,7 +403,7 @@ impl ModelShard {
     }
 }
 
-/// Returns 30 bits of the keyed hash of a place's number, as the engine's shuffle does.
+/// Returns the shuffled position of the `number`th entry to join: 30 bits of a keyed hash, as in the engine.
 fn random_position(seed: &[u8; 16], number: u32) -> u32 {
     let mut hasher = SipHasher24::new_with_key(seed);
     hasher.write(&number.to_le_bytes());

@@ -1,5 +1,5 @@
-//! The model of a product's waitlist. When units become free, it *offers* a hold to the first waiting buyer
-//! whose quantity fits.
+//! The reference model of a product's waitlist, which tests compare with the engine. When units become free,
+//! the first waiting buyer who wants no more than that many gets an *offer*: a hold on the units.
 
 use engine::view::ReservationStatus;
 use engine::waiting_lists::EntryStatus::{self, Admitted, Offered, Waiting};
@@ -17,7 +17,7 @@ use crate::model::reference::records::{DAY_MS, add_millis};
 
 pub(super) struct Waitlist {
     pub(super) product: ProductId,
-    /// Sorted by turn.
+    /// Sorted by `serve_order`.
     entries: Vec<WaitlistEntry>,
     /// The number of entries ever added.
     join_count: u32,
@@ -94,7 +94,8 @@ impl ModelShard {
         require(product.details.has_waitlist, list_conflict(WaitingListConflict::WaitlistDisabled))?;
         self.inherited_serve_order(id, buyer)?;
         self.check_can_buy(id, buyer, quantity)?;
-        // A pause delays offers. Until the pause ends, the units count as promised to the buyers who wait.
+        // No offers are made while the sale is paused, so units can be available although buyers wait. Those
+        // units count as promised to the waiting buyers.
         let available = self.available_units(id);
         let delayed_list = self.waitlist(id).filter(|list| list.first_that_fits(available).is_some());
         let promised_units: u64 =
@@ -112,8 +113,8 @@ impl ModelShard {
         )
     }
 
-    /// Returns the turn that the buyer keeps from the group's queue, if any. Refuses a buyer who would bypass
-    /// the group's queue or draw (lottery) by joining the waitlist.
+    /// Returns the position that the buyer keeps from the product group's queue (waiting room), if any.
+    /// Refuses a buyer who would bypass that queue or the group's lottery draw by joining the waitlist.
     fn inherited_serve_order(&self, product: &ProductId, buyer: &BuyerId) -> RefusalOr<Option<ServeOrder>> {
         let group = product.group();
         let refusal = Refusal::NotAdmitted(self.mode(group));
@@ -181,7 +182,8 @@ impl ModelShard {
         list.join_count += 1;
     }
 
-    /// Leaving cancels an offered hold, which is not possible during its payment.
+    /// Checks that the buyer may leave the waitlist. Leaving cancels an offered hold, so it is refused while
+    /// that hold is being paid for.
     pub(super) fn check_decline(&self, entry: &EntryView) -> RefusalOr {
         let Some(id) = entry.reservation.filter(|_| entry.status == Offered) else { return Ok(()) };
         first_refusal(|refusals| check_status(&self.reservations[&id], &[ReservationStatus::Held], refusals))
