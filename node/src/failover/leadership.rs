@@ -130,6 +130,8 @@ pub struct RaftGroupStatus {
     /// Whether this node is the leader and a quorum acknowledged it recently. A leader that has lost its
     /// quorum can stay in the leader state for a long time without being able to serve.
     pub is_leader: bool,
+    /// Index of the last entry that was removed from this node's log after a snapshot.
+    pub purged_index: Option<u64>,
 }
 
 /// Returns this node's status in a group. It counts as the leader only if a quorum acknowledged it within the
@@ -143,7 +145,11 @@ pub(crate) fn group_status(raft: &Raft, ack_age_max: Duration) -> RaftGroupStatu
     // followers.
     let is_sole_voter = metrics.membership_config.membership().voter_ids().eq([metrics.id]);
     let is_leader = metrics.state == ServerState::Leader && (is_recently_acked || is_sole_voter);
-    RaftGroupStatus { term: metrics.current_term, is_leader }
+    RaftGroupStatus {
+        term: metrics.current_term,
+        is_leader,
+        purged_index: metrics.purged.map(|last| last.index),
+    }
 }
 
 /// Returns the replication lag of `node` in entries, if this node is the leader and knows it.

@@ -151,21 +151,26 @@ async fn follower_fetches_events_after_snapshot_install_and_damage() {
     let mut cluster = JournalCluster::start(3, |_| {}).await;
     put_products(&cluster.nodes[&1], 0..100).await;
     cluster.wait_for_events(3, &cluster.events().await).await;
-    // openraft postpones purging log entries that it is still sending, so the follower may catch up from the
-    // log instead of a snapshot. Repeat until the follower installs a snapshot.
-    let mut batches = (0..5).map(|round| 100 + round * 2_400..2_500 + round * 2_400);
-    let events = loop {
-        cluster.stop_node(3).await;
-        put_products(&cluster.nodes[&1], batches.next().expect("node 3 installs a snapshot")).await;
-        cluster.snapshot_all().await;
-        cluster.start_node(3).await;
-        let events = cluster.events().await;
-        cluster.wait_for_events(3, &events).await;
+    cluster.stop_node(3).await;
+    put_products(&cluster.nodes[&1], 100..101).await;
+    let missed_index = shard_stats(&cluster.nodes[&1]).applied_index();
+    put_products(&cluster.nodes[&1], 101..2_500).await;
+    cluster.snapshot_all().await;
+    // openraft postpones purging the entries that it is still trying to send. Wait for the purge, or node 3
+    // could catch up from the log instead of a snapshot.
+    wait_until("the entries that node 3 lacks are purged", async || {
+        let mut statuses = cluster.nodes.values().flat_map(Node::group_statuses);
+        statuses.all(|(_, status)| status.purged_index > Some(missed_index))
+    })
+    .await;
+    cluster.start_node(3).await;
+    let events = cluster.events().await;
+    cluster.wait_for_events(3, &events).await;
+    wait_until("node 3 has installed a snapshot", async || {
         let reports = cluster.nodes[&1].replica_reports(SHARD, false, None).await;
-        if reports.iter().any(|report| report.node == 3 && report.snapshot_index > 0) {
-            break events;
-        }
-    };
+        reports.iter().any(|report| report.node == 3 && report.snapshot_index > 0)
+    })
+    .await;
 
     cluster.stop_node(3).await;
     let segments = cluster.segments(3);
