@@ -68,7 +68,7 @@ const REQUIRED_REFUSALS: [&str; 101] = [
     "invalid, the amount takes",
     "invalid, currency",
     "invalid, restock",
-    "invalid, rules",
+    "invalid, state machine version",
     "invalid, payment method",
     "invalid, consumers",
     "invalid, sequence",

@@ -45,7 +45,7 @@ fn replica_warning(config: &Config) -> Option<String> {
     if nodes < usize::from(replicas) {
         return Some(format!(
             "`cluster.replicas` is {replicas}, but the number of storage nodes is {nodes}, so these nodes can join a \
-             cluster but cannot found one; for a new cluster, add storage nodes or lower `cluster.replicas`"
+             cluster but cannot bootstrap one; for a new cluster, add storage nodes or lower `cluster.replicas`"
         ));
     }
     (replicas == 1 && config.nodes.len() > 1).then(|| {

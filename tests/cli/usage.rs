@@ -185,11 +185,14 @@ fn up_rejects_directory_with_unrelated_files() {
 #[test]
 fn up_reports_port_in_use() {
     let dir = tempfile::tempdir().expect("create temp dir");
-    let listener = TcpListener::bind("127.0.0.1:0").expect("bind a free port");
-    let port = listener.local_addr().expect("local address").port();
-    let run = run_flashsale(
-        &["up", "--data", path_str(dir.path()), "--http-port", &port.min(64_000).to_string()],
-        &[],
-    );
+    // `--http-port` accepts at most 63535, and macOS assigns higher ports too.
+    let (_listener, port) = (0..10_000)
+        .map(|_| TcpListener::bind("127.0.0.1:0").expect("bind a free port"))
+        .find_map(|listener| {
+            let port = listener.local_addr().expect("local address").port();
+            (port <= 63_535).then_some((listener, port))
+        })
+        .expect("a free port that `--http-port` accepts");
+    let run = run_flashsale(&["up", "--data", path_str(dir.path()), "--http-port", &port.to_string()], &[]);
     run.assert_fails(1, &format!("port {port}"));
 }

@@ -44,9 +44,12 @@ async fn run_suite(name: &str, mut suite: Command, package: &Path) {
         } else {
             format!("cannot run {program:?}")
         };
-        assert!(!is_required, "the {name} suite is required: {reason}; run simulator/conformance/install");
+        assert!(
+            !is_required,
+            "the {name} suite is required: {reason}; run payment/simulator/conformance/install"
+        );
         print_uncaptured(&format!(
-            "skipped the {name} suite: {reason}; run simulator/conformance/install to install its client"
+            "skipped the {name} suite: {reason}; run payment/simulator/conformance/install to install its client"
         ));
         return;
     }
@@ -112,6 +115,6 @@ async fn skip_notice_bypasses_output_capture() {
         assert!(output.status.success(), "{stderr}");
         assert_eq!(stderr.lines().count(), 1, "{stderr}");
         assert!(stderr.starts_with(&format!("skipped the {suite} suite: ")), "{stderr}");
-        assert!(stderr.contains("simulator/conformance/install"), "{stderr}");
+        assert!(stderr.contains("payment/simulator/conformance/install"), "{stderr}");
     }
 }

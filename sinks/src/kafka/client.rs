@@ -48,7 +48,7 @@ pub(super) fn create(client_id: &str, options: &Options) -> Result<KafkaClient, 
         config.set(key, value);
     }
     config.set("client.id", client_id);
-    let brokers = Vec::from_iter(options.addresses()).join(",");
+    let brokers = Vec::from_iter(options.broker_addresses()).join(",");
     config.set("bootstrap.servers", &brokers);
     let protocol = match (&options.sasl, &options.tls) {
         (None, None) => "PLAINTEXT",

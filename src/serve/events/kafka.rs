@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::{Mutex, MutexGuard, Weak};
 use std::time::{Duration, UNIX_EPOCH};
 
-use engine::access::WaitingListName;
 use engine::view::ReservationStatus;
+use engine::waiting_lists::WaitingListName;
 use engine::{
     CommandResult, Event, EventPayload, OrderId, ProductId, Query, ReservationId, ShardId, ShardResponse,
 };
 use futures_util::{StreamExt, TryStreamExt, stream};
 use gateway::EventType;
 use node::Node;
-use node::delivery::{DeliveryError, EventBatch, EventDestination, Position};
+use node::delivery::{ConsumerPosition, DeliveryError, EventBatch, EventDestination};
 use node::shard::request::ShardOp;
 use sinks::kafka::{EVENT_TYPES, INVENTORY_RESERVED, Message, Options, Producer, SendError};
 use tokio::time::Instant;
@@ -34,7 +34,7 @@ pub(super) struct KafkaDestination {
 /// A batch that Kafka stored only in part. A retry skips the stored messages, so that they are not
 /// duplicated.
 struct FailedBatch {
-    after: Position,
+    after: ConsumerPosition,
     missed: u64,
     /// Indexes of the stored messages within the batch's messages.
     stored: BTreeSet<usize>,
@@ -111,7 +111,7 @@ impl KafkaDestination {
         let mut messages = Vec::new();
         let mut holds = HashSet::new();
         for event in &batch.events {
-            if let Some(kind) = EventType::of(&event.payload) {
+            if let Some(kind) = EventType::from_payload(&event.payload) {
                 let id = event.id(batch.shard).to_string();
                 messages.extend(self.message(kind.as_str(), id, batch.shard, event, product_by_order));
             }
@@ -146,7 +146,7 @@ impl KafkaDestination {
             EventPayload::Refund(refund) => &product_by_order[&refund.order],
             EventPayload::Dispute(dispute) => &dispute.order.product,
             EventPayload::Return(returned) => &returned.order.product,
-            EventPayload::Access(access) => match (&access.entry.units, &access.list) {
+            EventPayload::WaitingList(change) => match (&change.entry.product_and_quantity, &change.list) {
                 (Some((product, _)), _) | (None, WaitingListName::Waitlist(product)) => product,
                 // An event without a product, such as a buyer's admission from a queue, applies to a whole
                 // product group.
@@ -187,20 +187,20 @@ impl EventDestination for KafkaDestination {
 
     fn wants(&self, event: &Event) -> bool {
         let kinds = [
-            EventType::of(&event.payload).map(EventType::as_str),
+            EventType::from_payload(&event.payload).map(EventType::as_str),
             created_hold_id(event).map(|_| INVENTORY_RESERVED),
         ];
         kinds.into_iter().flatten().any(|kind| self.topics.contains_key(kind))
     }
 
     /// Connects to Kafka, so that wrong settings are reported before the first event.
-    async fn resume(&self, _: ShardId, position: Position) -> Result<u64, DeliveryError> {
+    async fn resume(&self, _: ShardId, position: ConsumerPosition) -> Result<u64, DeliveryError> {
         self.producer.check_connection().await.map(|()| position.cursor).map_err(delivery_error)
     }
 
     async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError> {
         let product_by_order = self.refunded_products(batch).await?;
-        let EventBatch { shard, after, missed, .. } = *batch;
+        let EventBatch { shard, start_position: after, missed_count: missed, .. } = *batch;
         let failed = self.failed_batches().remove(&shard);
         let retried = failed.filter(|failed| (failed.after, failed.missed) == (after, missed));
         let mut stored = retried.map(|failed| failed.stored).unwrap_or_default();
@@ -214,7 +214,12 @@ impl EventDestination for KafkaDestination {
 
     /// Handles events that were deleted before delivery. Returns `true`, so that delivery skips them at once.
     /// Kafka gets no message about the gap, so there is no reason to wait for a later event.
-    async fn report_missed(&self, _: ShardId, _: Position, _missed: u64) -> Result<bool, DeliveryError> {
+    async fn report_missed(
+        &self,
+        _: ShardId,
+        _: ConsumerPosition,
+        _missed: u64,
+    ) -> Result<bool, DeliveryError> {
         Ok(true)
     }
 }

@@ -9,7 +9,7 @@ fn fewer_storage_nodes_than_replicas_cause_a_warning() {
     let report =
         config_report(VALID_CONFIG, &[NODE_3_AS_GATEWAY, ("FLASHSALE__NODE__1__ZONE", "dc 1/rack 2")]);
     assert_eq!(find_setting(&report, "cluster.replicas")["value"], 3);
-    assert!(report["warnings"].to_string().contains("cannot found one"), "{report}");
+    assert!(report["warnings"].to_string().contains("cannot bootstrap one"), "{report}");
 }
 
 #[test]

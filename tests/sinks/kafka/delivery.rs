@@ -5,8 +5,8 @@ use std::fs;
 use std::time::Duration;
 
 use cluster::{
-    ApiRequest, BuyerLoad, Cluster, LoadProfile, NODES, Product, ReserveAttempt, Settings, confirm, edit,
-    refund, return_units, until,
+    ApiRequest, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODES, Product, ReserveAttempt,
+    confirm_request, edit_reservation_request, refund_request, return_units_request, wait_until,
 };
 use serde_json::{Value, json};
 
@@ -19,42 +19,49 @@ const TWO_DAYS_MS: i64 = 2 * 24 * 3_600_000;
 
 /// Maps a CloudEvents type and a Kafka message key to their events, in order. Each event is paired with its
 /// CloudEvents id.
-type Streams = BTreeMap<(String, String), Vec<(String, Value)>>;
+type EventsByTypeAndKey = BTreeMap<(String, String), Vec<(String, Value)>>;
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Java and Maven"]
 async fn every_event_arrives_in_order_per_product_despite_a_broker_outage_and_a_leader_kill() {
     let mut broker = Broker::prepare("auto.create.topics.enable=true");
-    let mut cluster = Cluster::prepare(Settings::default());
+    let mut cluster = Cluster::prepare(ClusterSettings::default());
     let sections = format!(
         "\n[history]\narchive_after = \"0s\"\n\n[[sink]]\nname = \"bus\"\ntype = \"kafka\"\nbrokers = [\"{}\"]\n",
         broker.plaintext
     );
     let config = fs::read_to_string(cluster.config_path()).expect("a configuration") + &sections;
     fs::write(cluster.config_path(), config).expect("the file is written");
-    NODES.into_iter().for_each(|node| cluster.install_clock(node).set(-TWO_DAYS_MS));
+    NODES.into_iter().for_each(|node| cluster.install_clock(node).set_offset_ms(-TWO_DAYS_MS));
     cluster.start_all().await;
     // A replay request succeeds only once every shard has subscribed the sink, so use it as a readiness
     // check.
-    let replay = ApiRequest::post("/v1/sinks/bus/replay").admin().body(json!({ "from": "oldest" }));
-    until("the sink is subscribed", TIMEOUT, || async { cluster.api.read(1, &replay).await.is_some() }).await;
+    let replay =
+        ApiRequest::post("/v1/sinks/bus/replay").with_admin_token().body(json!({ "from": "oldest" }));
+    wait_until("the sink is subscribed", TIMEOUT, || async {
+        cluster.api.try_fetch_json(1, &replay).await.is_some()
+    })
+    .await;
 
-    until("the status names the outage before any event exists", TIMEOUT, || is_unreachable(&cluster)).await;
+    wait_until("the status names the outage before any event exists", TIMEOUT, || {
+        sink_reports_unreachable(&cluster)
+    })
+    .await;
     broker.start();
 
     let profile = LoadProfile { buyers: 4, pause: Duration::from_millis(50), ..LoadProfile::default() };
     let load = BuyerLoad::start(&cluster, Product::new("busy", 100_000), profile).await;
     load.wait_for_grants(100).await;
-    until("the sink has sent events", TIMEOUT, || async {
+    wait_until("the sink has sent events", TIMEOUT, || async {
         sink_shards(&cluster).await.iter().any(|shard| shard["cursor"].as_u64() > Some(50))
     })
     .await;
 
     broker.kill();
     sell_refund_and_archive(&cluster, "finished").await;
-    until("the status names the outage", TIMEOUT, || is_unreachable(&cluster)).await;
+    wait_until("the status names the outage", TIMEOUT, || sink_reports_unreachable(&cluster)).await;
     // Each of the 3 shards logs each of the 2 outages once, not at every retry, so the line count stays low.
-    assert!(NODES.into_iter().map(|node| cluster.node(node).log_count("Kafka")).sum::<usize>() <= 12);
+    assert!(NODES.into_iter().map(|node| cluster.node(node).count_in_log("Kafka")).sum::<usize>() <= 12);
 
     let leader = cluster.leader_of("busy").await;
     cluster.kill(&[leader]);
@@ -67,25 +74,25 @@ async fn every_event_arrives_in_order_per_product_despite_a_broker_outage_and_a_
 
     // Archive the refunded order before the broker returns. The sink must then read the archive to find the
     // refund's product id, which is the message key.
-    cluster.kill(&cluster.others(leader));
-    NODES.into_iter().for_each(|node| cluster.clock(node).set(0));
+    cluster.kill(&cluster.other_nodes(leader));
+    NODES.into_iter().for_each(|node| cluster.clock(node).set_offset_ms(0));
     cluster.start_and_wait(&NODES).await;
     for node in NODES {
         let is_archived =
-            || async { cluster.api.metric(node, "flashsale_archive_orders", "").await == Some(1) };
-        until("the order is archived", TIMEOUT, is_archived).await;
+            || async { cluster.api.metric_sum(node, "flashsale_archive_orders", "").await == Some(1) };
+        wait_until("the order is archived", TIMEOUT, is_archived).await;
     }
     broker.start();
-    until("the sink has caught up", TIMEOUT, || async {
+    wait_until("the sink has caught up", TIMEOUT, || async {
         let shards = sink_shards(&cluster).await;
         shards.len() == 3 && shards.iter().all(|shard| shard["lag_events"] == 0 && shard["error"].is_null())
     })
     .await;
 
-    let expected = expected_streams(&read_feed(&cluster).await);
+    let expected = expected_events_by_type_and_key(&read_feed(&cluster).await);
     assert_eq!(expected.keys().filter(|(_, key)| key == "finished").count(), 7, "all types but disputes");
     let mut consumer = Consumer::start(&broker, r"flashsale\..*|inventory-reserved");
-    let (mut received, mut ids) = (Streams::new(), HashSet::new());
+    let (mut received, mut ids) = (EventsByTypeAndKey::new(), HashSet::new());
     while ids.len() < expected.values().map(Vec::len).sum() {
         let record = consumer.next().await;
         let event: Value = serde_json::from_str(&record.value).expect("the value is JSON");
@@ -112,12 +119,16 @@ async fn every_event_arrives_in_order_per_product_despite_a_broker_outage_and_a_
     }
 }
 
-async fn is_unreachable(cluster: &Cluster) -> bool {
+async fn sink_reports_unreachable(cluster: &Cluster) -> bool {
     sink_shards(cluster).await.iter().any(|shard| shard["error"].to_string().contains("cannot reach Kafka"))
 }
 
 async fn sink_shards(cluster: &Cluster) -> Vec<Value> {
-    let sinks = cluster.api.read(1, &ApiRequest::get("/v1/sinks").admin()).await.unwrap_or_default();
+    let sinks = cluster
+        .api
+        .try_fetch_json(1, &ApiRequest::get("/v1/sinks").with_admin_token())
+        .await
+        .unwrap_or_default();
     sinks["sinks"][0]["shards"].as_array().cloned().unwrap_or_default()
 }
 
@@ -128,15 +139,22 @@ async fn sell_refund_and_archive(cluster: &Cluster, product: &str) {
         assert!(response.is_success(), "{request:?}: {response:?}");
         response
     };
-    let post = |path: &str| ApiRequest::post(format!("/v1/products/{product}/{path}")).admin().key(path);
+    let post = |path: &str| {
+        ApiRequest::post(format!("/v1/products/{product}/{path}")).with_admin_token().idempotency_key(path)
+    };
     cluster.api.put_product(&Product::new(product, 5)).await;
     call(post("stock-adjustments").body(json!({ "delta": 1, "reason": "found" }))).await;
     let hold = call(ReserveAttempt::new(product, "ada", "hold").request()).await;
-    call(edit(hold.text("id"), json!({ "metadata": { "size": "42" } })).service().key("edit")).await;
-    let paid = call(confirm(hold.text("id"), "ada")).await;
-    call(return_units(paid.text("order_id"), "return", 1)).await;
-    call(refund(paid.text("order_id"), "refund", json!({}))).await;
-    call(ApiRequest::post("/v1/buyers/grace/erase").admin().key("erase")).await;
+    call(
+        edit_reservation_request(hold.str_field("id"), json!({ "metadata": { "size": "42" } }))
+            .with_service_token()
+            .idempotency_key("edit"),
+    )
+    .await;
+    let paid = call(confirm_request(hold.str_field("id"), "ada")).await;
+    call(return_units_request(paid.str_field("order_id"), "return", 1)).await;
+    call(refund_request(paid.str_field("order_id"), "refund", json!({}))).await;
+    call(ApiRequest::post("/v1/buyers/grace/erase").with_admin_token().idempotency_key("erase")).await;
     call(post("archive")).await;
 }
 
@@ -144,18 +162,18 @@ async fn read_feed(cluster: &Cluster) -> Vec<Value> {
     let path = "/v1/events?limit=100&types=product,adjustment,reservation,order,refund,dispute,return";
     let (mut events, mut after) = (Vec::new(), String::new());
     loop {
-        let page = cluster.api.call(1, &ApiRequest::get(format!("{path}{after}")).service()).await;
+        let page = cluster.api.call(1, &ApiRequest::get(format!("{path}{after}")).with_service_token()).await;
         events.extend_from_slice(page.body["data"].as_array().expect("a list"));
         if page.body["has_more"] == false {
             return events;
         }
-        after = format!("&after={}", page.text("next_cursor"));
+        after = format!("&after={}", page.str_field("next_cursor"));
     }
 }
 
-fn expected_streams(feed: &[Value]) -> Streams {
+fn expected_events_by_type_and_key(feed: &[Value]) -> EventsByTypeAndKey {
     let text = |value: &Value| value.as_str().expect("a string").to_owned();
-    let (mut streams, mut holds) = (Streams::new(), HashSet::new());
+    let (mut streams, mut holds) = (EventsByTypeAndKey::new(), HashSet::new());
     for event in feed {
         let (kind, data) = (text(&event["type"]), &event["data"]);
         let product = match kind.as_str() {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use cluster::TestRng;
 use futures_util::future::join_all;
-use sinks::kafka::{Message, Options, Producer, SaslCredentials, SaslMechanism, SendError, Tls};
+use sinks::kafka::{Message, Options, Producer, SaslCredentials, SaslMechanism, SendError, TlsFiles};
 
 use super::broker::{PARTITIONS, PASSWORD, SHARED, USER, free_address, run};
 use super::consumer::Consumer;
@@ -101,7 +101,7 @@ async fn a_send_waits_for_room_in_a_full_queue() {
 async fn tls_and_sasl_work_and_their_failures_name_the_setting() {
     let topic = "secure";
     SHARED.create_topic(topic, "");
-    let tls = |ca: &str| Tls { ca: Some(SHARED.file(ca)), ..Tls::default() };
+    let tls = |ca: &str| TlsFiles { ca: Some(SHARED.file(ca)), ..TlsFiles::default() };
     let login = |mechanism, password: &str, ca: &str| Options {
         tls: Some(tls(ca)),
         sasl: Some(SaslCredentials { mechanism, username: USER.to_owned(), password: password.to_owned() }),
@@ -110,7 +110,7 @@ async fn tls_and_sasl_work_and_their_failures_name_the_setting() {
     let mutual = |tls| Options { tls: Some(tls), ..options(&SHARED.mutual_tls) };
     let send = |options| async move { send_one(&producer(options), topic).await };
 
-    let identity = Tls {
+    let identity = TlsFiles {
         certificate: Some(SHARED.file("client.crt")),
         key: Some(SHARED.file("client.key")),
         ..tls("ca.crt")
