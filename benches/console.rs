@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use harness::{
-    HttpClients, HttpOptions, IN_STOCK_PRODUCT, STATUS_REFUSED, ServerProcess, binary_under_test,
+    HttpClients, HttpOptions, IN_STOCK_PRODUCT, RunningServer, STATUS_REFUSED, binary_under_test,
     http_client, min_median_max, ratio_min_median_max,
 };
 use reqwest::header::{COOKIE, SET_COOKIE};
@@ -45,7 +45,7 @@ struct ConsoleSession {
 }
 
 impl ConsoleSession {
-    fn sign_in(cluster: &ServerProcess) -> ConsoleSession {
+    fn sign_in(cluster: &RunningServer) -> ConsoleSession {
         let (client, origin) = (http_client(), format!("http://{}", cluster.addresses[0]));
         let request = client.post(format!("{origin}/v1/session")).header(SESSION_HEADER, "1");
         let response = request.json(&json!({ "token": cluster.admin_token() })).send().unwrap();
@@ -67,7 +67,7 @@ impl ConsoleSession {
 
 fn main() {
     let Options { http, rate, products } = Options::parse();
-    let cluster = ServerProcess::start_cluster(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")), &[]);
+    let cluster = RunningServer::start_cluster(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")), &[]);
     let others = (0..products).map(|number| format!("product-{number}"));
     cluster.create_products(&others.chain([IN_STOCK_PRODUCT.to_owned()]).collect::<Vec<_>>());
     // Whole seconds, so that every round has the same number of polls.
@@ -91,18 +91,18 @@ fn main() {
     };
     // An unmeasured round starts the threads and connections that the console needs.
     measure(true);
-    let (mut closed, mut open) = (Vec::new(), Vec::new());
-    for round in 0..http.run.rounds() {
+    let (mut console_closed_cpu_ms, mut console_open_cpu_ms) = (Vec::new(), Vec::new());
+    for round in 0..http.run.round_count() {
         // Alternate the order, so that a drift in the machine's speed affects both cases alike.
         for is_console_open in [round % 2 == 0, round % 2 == 1] {
-            let rounds = if is_console_open { &mut open } else { &mut closed };
+            let rounds = if is_console_open { &mut console_open_cpu_ms } else { &mut console_closed_cpu_ms };
             rounds.push(measure(is_console_open));
         }
     }
-    report(&closed, &open, http.run.json);
+    print_report(&console_closed_cpu_ms, &console_open_cpu_ms, http.run.json);
 }
 
-fn report(closed: &[f64], open: &[f64], as_json: bool) {
+fn print_report(closed: &[f64], open: &[f64], as_json: bool) {
     let [closed_ms, open_ms] = [closed, open].map(|rounds| min_median_max(rounds, |cpu| *cpu));
     let ratios = ratio_min_median_max(open, closed, |cpu| *cpu);
     // Compare sums rather than medians, because a median would leave out the rare, expensive polls.

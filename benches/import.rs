@@ -11,7 +11,7 @@
 use std::time::Instant;
 
 use clap::Parser;
-use harness::{RunOptions, ServerProcess, binary_under_test, min_median_max};
+use harness::{RunOptions, RunningServer, binary_under_test, min_median_max};
 use serde_json::json;
 
 /// The two imports of each file. Each pair is the word that `product import` prints in its summary, and the
@@ -21,7 +21,7 @@ const PHASES: [(&str, &str); 2] = [("created", "19.99"), ("updated", "17.99")];
 fn main() {
     let options = RunOptions::parse();
     let sizes = if options.quick { [100, 1_000] } else { [10_000, 100_000] };
-    let rounds: Vec<_> = (0..options.rounds()).map(|_| sizes.map(measure)).collect();
+    let rounds: Vec<_> = (0..options.round_count()).map(|_| sizes.map(measure_import_seconds)).collect();
     let mut result = json!({"rows": sizes});
     for (phase, (name, _)) in PHASES.into_iter().enumerate() {
         let [small, large] = [0, 1].map(|size| min_median_max(&rounds, |round| round[size][phase])[1]);
@@ -39,15 +39,15 @@ fn main() {
 }
 
 /// Returns the duration of each phase in seconds.
-fn measure(rows: usize) -> [f64; 2] {
+fn measure_import_seconds(row_count: usize) -> [f64; 2] {
     let binary = binary_under_test(env!("CARGO_BIN_EXE_flashsale"));
-    let cluster = ServerProcess::start_cluster(&binary, &[]);
+    let cluster = RunningServer::start_cluster(&binary, &[]);
     let file = tempfile::NamedTempFile::new().expect("failed to create a temporary file");
     PHASES.map(|(name, price)| {
         let mut csv =
             "Handle,Title,Body (HTML),Option1 Value,Variant SKU,Variant Price,Variant Inventory Qty\n"
                 .to_owned();
-        for row in 0..rows {
+        for row in 0..row_count {
             let title_and_body = if row % 4 == 0 { "Shirt,<p>Soft &amp; warm.</p>" } else { "," };
             csv += &format!("shirt-{},{title_and_body},Size {},SKU {row},{price},10\n", row / 4, row % 4);
         }
@@ -55,7 +55,10 @@ fn measure(rows: usize) -> [f64; 2] {
         let started_at = Instant::now();
         let mut import = cluster.admin_command(&binary, &["product", "import", "--currency", "eur"]);
         let output = import.arg(file.path()).output().expect("failed to run flashsale");
-        assert!(String::from_utf8_lossy(&output.stdout).contains(&format!("{rows} {name}")), "{output:?}");
+        assert!(
+            String::from_utf8_lossy(&output.stdout).contains(&format!("{row_count} {name}")),
+            "{output:?}"
+        );
         started_at.elapsed().as_secs_f64()
     })
 }

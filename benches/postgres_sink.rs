@@ -39,49 +39,53 @@ const INSERT_ORDER: &str = "INSERT INTO flashsale.orders (id, reservation_id, pr
         'eur', now(), 'main', 0)";
 /// Number of unpaid reservations that exist at once. With this many, the sink never writes a reservation and
 /// its payment in the same batch.
-const OPEN_HOLDS: usize = 5_000;
+const OPEN_HOLD_COUNT: usize = 5_000;
 
 #[tokio::main]
 async fn main() {
     let options = RunOptions::parse();
-    let orders = if options.quick { 2_000 } else { 100_000 };
+    let order_count = if options.quick { 2_000 } else { 100_000 };
     let server = PostgresServer::start().await;
     let (admin, mut rounds) = (server.connect_as_admin().await, Vec::new());
-    for _ in 0..options.rounds() {
+    for _ in 0..options.round_count() {
         let sink = Sink::new(&server.url().parse().expect("a valid URL")).expect("no certificates to read");
         let mut shard = TestShard::new(0);
         shard.put_product("shoe");
         query_as_text(&admin, "DROP SCHEMA IF EXISTS flashsale CASCADE; CHECKPOINT").await;
         shard.resume(&sink).await.expect("the schema is created");
-        place_orders(&mut shard, orders);
+        place_orders(&mut shard, order_count);
         let baseline = insert_one_by_one(&admin, shard.pending_events(), options.round_duration()).await;
         query_as_text(&admin, "TRUNCATE flashsale.reservations, flashsale.orders").await;
 
         let (events, started_at) = (shard.pending_events().len(), Instant::now());
         shard.deliver(&sink).await.expect("the events are written");
         rounds.push((events as f64 / started_at.elapsed().as_secs_f64(), baseline));
-        assert_eq!(query_as_text(&admin, "SELECT count(*) FROM flashsale.orders").await, orders.to_string());
+        assert_eq!(
+            query_as_text(&admin, "SELECT count(*) FROM flashsale.orders").await,
+            order_count.to_string()
+        );
     }
     let [sink, baseline] =
         [min_median_max(&rounds, |round| round.0)[1], min_median_max(&rounds, |round| round.1)[1]];
-    let (ratio @ [min, median, max], sync) =
+    let (ratio @ [min, median, max], fdatasync_micros) =
         (min_median_max(&rounds, |round| round.0 / round.1), measure_fdatasync_micros());
     if options.json {
         let rates = json!({"sink": sink, "insert_per_transaction": baseline});
         println!(
             "{}",
-            json!({"orders": orders, "events_per_second": rates, "ratio": ratio, "fdatasync_us": sync})
+            json!({"orders": order_count, "events_per_second": rates, "ratio": ratio, "fdatasync_us": fdatasync_micros})
         );
     } else {
         println!("sink: {sink:.0} events/s; one INSERT per transaction: {baseline:.0} events/s");
-        println!("ratio {median:.1} ({min:.1} to {max:.1}); fdatasync of 4 KiB: {sync:.0} µs");
+        println!("ratio {median:.1} ({min:.1} to {max:.1}); fdatasync of 4 KiB: {fdatasync_micros:.0} µs");
     }
 }
 
-fn place_orders(shard: &mut TestShard, orders: usize) {
-    for first in (0..orders).step_by(OPEN_HOLDS) {
-        let buyers = first..orders.min(first + OPEN_HOLDS);
-        let holds = Vec::from_iter(buyers.map(|buyer| shard.hold("shoe", &format!("buyer-{buyer}"), "gift")));
+fn place_orders(shard: &mut TestShard, order_count: usize) {
+    for first in (0..order_count).step_by(OPEN_HOLD_COUNT) {
+        let buyers = first..order_count.min(first + OPEN_HOLD_COUNT);
+        let holds =
+            Vec::from_iter(buyers.map(|buyer| shard.reserve("shoe", &format!("buyer-{buyer}"), "gift")));
         holds.into_iter().for_each(|hold| _ = shard.confirm(hold));
     }
 }

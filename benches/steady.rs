@@ -12,7 +12,7 @@
 
 use clap::Parser;
 use harness::{
-    HttpClients, HttpOptions, IN_STOCK_PRODUCT, STATUS_REFUSED, ServerProcess, binary_under_test,
+    HttpClients, HttpOptions, IN_STOCK_PRODUCT, RunningServer, STATUS_REFUSED, binary_under_test,
     min_median_max,
 };
 use serde_json::{Map, Value, json};
@@ -26,13 +26,14 @@ const LOAD_FACTOR: f64 = 0.8;
 
 fn main() {
     let options = HttpOptions::parse();
-    let cluster = ServerProcess::start_cluster(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")), &[]);
+    let cluster = RunningServer::start_cluster(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")), &[]);
     cluster.create_products(&[IN_STOCK_PRODUCT.to_owned()]);
     // Warm-up: sell out the product that most requests ask for, so that the measured requests for it are
     // refused.
     HttpClients::connect(&cluster.addresses, options.connections)
         .run_closed_loop(options.run.round_duration(), STATUS_REFUSED);
-    let rounds: Vec<RoundMetrics> = (0..options.run.rounds()).map(|_| measure(&cluster, &options)).collect();
+    let rounds: Vec<RoundMetrics> =
+        (0..options.run.round_count()).map(|_| measure_round(&cluster, &options)).collect();
     let summaries = (0..METRIC_LABELS.len()).map(|index| min_median_max(&rounds, |round| round[index]));
     let metrics = METRIC_LABELS.into_iter().zip(summaries);
     if options.run.json {
@@ -45,9 +46,10 @@ fn main() {
     }
 }
 
-fn measure(cluster: &ServerProcess, options: &HttpOptions) -> RoundMetrics {
+fn measure_round(cluster: &RunningServer, options: &HttpOptions) -> RoundMetrics {
     let mut clients = HttpClients::connect(&cluster.addresses, options.connections);
-    let peak = clients.run_closed_loop(options.run.round_duration() / 2, STATUS_REFUSED).rate();
+    let peak =
+        clients.run_closed_loop(options.run.round_duration() / 2, STATUS_REFUSED).expected_per_second();
     let cpu_before = cluster.cpu_nanos();
     let result = clients.run_open_loop(options.run.round_duration(), LOAD_FACTOR * peak);
     assert_eq!(
@@ -58,5 +60,14 @@ fn measure(cluster: &ServerProcess, options: &HttpOptions) -> RoundMetrics {
     let [p50, p99, p999] = [0.5, 0.99, 0.999].map(|quantile| result.latency_ms(quantile));
     let cpu = result.micros_per_request(cluster.cpu_nanos() - cpu_before);
     let client_cpu = result.micros_per_request(result.client_cpu_nanos);
-    [peak, result.rate(), p50, p99, p999, result.latency_us.max() as f64 / 1e3, cpu, client_cpu]
+    [
+        peak,
+        result.expected_per_second(),
+        p50,
+        p99,
+        p999,
+        result.latency_us.max() as f64 / 1e3,
+        cpu,
+        client_cpu,
+    ]
 }

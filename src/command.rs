@@ -9,7 +9,8 @@ use clap::{Parser, Subcommand};
 use crate::config::{self, Config};
 use crate::error::{CliError, EXIT_USAGE};
 use crate::{
-    backup, certs, client, demo, draw_verify, logging, manual, output, rehearse, serve, signals, simulate, up,
+    backup, certs, client, demo, draw_verify, logging, man_and_completions, output, payment_simulator,
+    rehearse, serve, signals, up,
 };
 
 /// Sells limited stock under heavy load, without overselling or duplicate orders, even when nodes fail.
@@ -37,7 +38,7 @@ enum Command {
     Config(ConfigCommand),
     Certs(certs::Args),
     Restore(backup::Args),
-    Simulator(simulate::Args),
+    Simulator(payment_simulator::Args),
     Rehearse(rehearse::Args),
     #[command(flatten)]
     Client(Box<client::Command>),
@@ -45,8 +46,8 @@ enum Command {
     /// that decides it.
     #[command(subcommand)]
     Draw(DrawCommand),
-    Completions(manual::CompletionsArgs),
-    Man(manual::ManArgs),
+    Completions(man_and_completions::CompletionsArgs),
+    Man(man_and_completions::ManArgs),
 }
 
 #[derive(Debug, Subcommand)]
@@ -143,13 +144,13 @@ impl CommandLine {
             }
             Command::Certs(args) => Ok(certs::run(&args)?),
             Command::Restore(args) => Ok(backup::run(&args)?),
-            Command::Simulator(args) => Ok(simulate::run(&args)?),
+            Command::Simulator(args) => Ok(payment_simulator::run(&args)?),
             Command::Rehearse(args) => block_on(rehearse::run(&args)),
             Command::Client(command) => Ok(client::run(*command)?),
             Command::Draw(DrawCommand::Client(command)) => Ok(client::run_draw(command)?),
             Command::Draw(DrawCommand::Verify(args)) => Ok(draw_verify::run(&args)?),
-            Command::Completions(args) => Ok(manual::print_completions(&args)?),
-            Command::Man(args) => Ok(manual::write_man_pages(&args)?),
+            Command::Completions(args) => Ok(man_and_completions::print_completions(&args)?),
+            Command::Man(args) => Ok(man_and_completions::write_man_pages(&args)?),
         }
     }
 }

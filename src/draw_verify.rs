@@ -118,7 +118,8 @@ fn display_name(path: &Path) -> PathBuf {
 
 /// Reads JSON in UTF-8 or UTF-16, and returns it as UTF-8 without a byte order mark.
 fn read_text(path: &Path, bytes_max: u64) -> Result<Vec<u8>, Error> {
-    let bytes = read(path, bytes_max).map_err(|source| Error::Read { path: display_name(path), source })?;
+    let bytes =
+        read_bytes(path, bytes_max).map_err(|source| Error::Read { path: display_name(path), source })?;
     // JSON starts with an ASCII character, so a zero in the first two bytes indicates UTF-16. If there is a
     // byte order mark, `decode` follows it instead of this guess.
     let encoding = match bytes[..] {
@@ -130,7 +131,7 @@ fn read_text(path: &Path, bytes_max: u64) -> Result<Vec<u8>, Error> {
     Ok(encoding.decode(&bytes).0.into_owned().into_bytes())
 }
 
-fn read(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
+fn read_bytes(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
     let too_large = || io::Error::other(format!("it is larger than the limit of {bytes_max} bytes"));
     let reader: Box<dyn Read> = if is_stdin(path) {
         Box::new(io::stdin())

@@ -23,7 +23,7 @@ pub(crate) enum CliError {
     #[error(transparent)]
     Up(#[from] crate::up::Error),
     #[error(transparent)]
-    Simulate(#[from] crate::simulate::Error),
+    Simulate(#[from] crate::payment_simulator::Error),
     #[error(transparent)]
     Demo(#[from] crate::demo::Error),
     #[error(transparent)]
@@ -31,7 +31,7 @@ pub(crate) enum CliError {
     #[error(transparent)]
     DrawVerify(#[from] crate::draw_verify::Error),
     #[error(transparent)]
-    Manual(#[from] crate::manual::Error),
+    Manual(#[from] crate::man_and_completions::Error),
 }
 
 /// Exit code for a runtime failure.

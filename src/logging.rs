@@ -44,18 +44,18 @@ fn build_subscriber<W>(writer: W, filter: EnvFilter, format: LogFormat, use_ansi
 where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
-    let (logs, inner) =
+    let (log_layer, inner) =
         (tracing_subscriber::fmt::layer().log_internal_errors(true).with_writer(writer), format::format());
-    let logs = match format {
+    let log_layer = match format {
         LogFormat::Text => {
-            logs.event_format(WithRequestIds { inner: inner.with_ansi(use_ansi), format }).boxed()
+            log_layer.event_format(WithRequestIds { inner: inner.with_ansi(use_ansi), format }).boxed()
         }
-        LogFormat::Json => logs
+        LogFormat::Json => log_layer
             .fmt_fields(JsonFields::new())
             .event_format(WithRequestIds { inner: inner.json(), format })
             .boxed(),
     };
-    let spans = tracing_opentelemetry::layer()
+    let span_layer = tracing_opentelemetry::layer()
         .with_tracer(GlobalTracer)
         .with_location(false)
         .with_target(false)
@@ -64,11 +64,11 @@ where
     // Each layer has its own filter, so `RUST_LOG` does not affect the spans exported to OpenTelemetry, and
     // those spans are not logged. The level hints let `tracing` skip a disabled log statement cheaply.
     let only_spans =
-        filter_fn(|metadata| metadata.target() == traces::TARGET).with_max_level_hint(Level::INFO);
+        filter_fn(|metadata| metadata.target() == traces::SPAN_TARGET).with_max_level_hint(Level::INFO);
     let except_spans =
-        filter_fn(|metadata| metadata.target() != traces::TARGET).with_max_level_hint(Level::TRACE);
-    let logs = logs.with_filter(filter.and(except_spans));
-    tracing_subscriber::registry().with(logs).with(spans.with_filter(only_spans)).into()
+        filter_fn(|metadata| metadata.target() != traces::SPAN_TARGET).with_max_level_hint(Level::TRACE);
+    let log_layer = log_layer.with_filter(filter.and(except_spans));
+    tracing_subscriber::registry().with(log_layer).with(span_layer.with_filter(only_spans)).into()
 }
 
 /// A tracer that looks up the global tracer provider anew for each span. The provider is not yet installed
@@ -166,7 +166,7 @@ mod tests {
     }
 
     /// Logs one line inside request `cart-7` and one outside it.
-    async fn log_request() {
+    async fn log_inside_and_outside_request() {
         let mut headers = HeaderMap::new();
         headers.insert("x-request-id", "cart-7".parse().expect("a header"));
         RequestId::from_headers(&headers).scope(async { tracing::info!(unit = "{}", "sold") }).await;
@@ -175,14 +175,15 @@ mod tests {
 
     #[tokio::test]
     async fn log_lines_include_request_id() {
-        let text = capture_logs("info", LogFormat::Text, log_request()).await;
+        let text = capture_logs("info", LogFormat::Text, log_inside_and_outside_request()).await;
         assert!(text[0].contains("sold") && text[0].ends_with(" request_id=cart-7"), "{text:?}");
         assert!(text[1].ends_with("closed"), "{text:?}");
-        let json: Vec<serde_json::Value> = capture_logs("info", LogFormat::Json, log_request())
-            .await
-            .iter()
-            .map(|line| serde_json::from_str(line).expect("an object"))
-            .collect();
+        let json: Vec<serde_json::Value> =
+            capture_logs("info", LogFormat::Json, log_inside_and_outside_request())
+                .await
+                .iter()
+                .map(|line| serde_json::from_str(line).expect("an object"))
+                .collect();
         assert_eq!((&json[0]["request_id"], &json[0]["fields"]["unit"]), (&"cart-7".into(), &"{}".into()));
         assert_eq!((&json[1]["request_id"], &json[1]["fields"]["message"]), (&().into(), &"closed".into()));
     }
@@ -198,7 +199,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn spans_and_logs_are_independent() {
+    async fn spans_are_exported_regardless_of_log_filter_and_are_not_logged() {
         let (sender, exported) = std::sync::mpsc::channel();
         global::set_tracer_provider(
             SdkTracerProvider::builder().with_simple_exporter(ChannelSpanExporter(sender)).build(),

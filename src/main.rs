@@ -12,14 +12,14 @@ mod draw_verify;
 mod error;
 mod loadgen;
 mod logging;
-mod manual;
-mod outbound;
+mod man_and_completions;
+mod outbound_http;
 mod output;
+mod payment_simulator;
 mod product_input;
 mod rehearse;
 mod serve;
 mod signals;
-mod simulate;
 mod tls;
 mod up;
 

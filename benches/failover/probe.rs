@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::{Api, ReserveAttempt};
+use cluster::{Api, ReservationRequest};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
@@ -18,7 +18,7 @@ impl OutageProbe {
     pub(crate) async fn start(api: Api, nodes: [u64; 2], product: &str) -> OutageProbe {
         let (stop_tx, stop_rx) = oneshot::channel();
         let (ready_tx, ready_rx) = oneshot::channel();
-        let task = tokio::spawn(run(api, nodes, product.to_owned(), ready_tx, stop_rx));
+        let task = tokio::spawn(measure_longest_gap(api, nodes, product.to_owned(), ready_tx, stop_rx));
         ready_rx.await.expect("probe task exited early");
         OutageProbe { stop_tx, task }
     }
@@ -30,7 +30,7 @@ impl OutageProbe {
     }
 }
 
-async fn run(
+async fn measure_longest_gap(
     api: Api,
     nodes: [u64; 2],
     product: String,
@@ -43,9 +43,11 @@ async fn run(
         let should_stop = stop_rx.try_recv().is_ok();
         let buyer = format!("buyer-{:?}-{number}", started_at)
             .replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
-        let request = ReserveAttempt { product: product.clone(), buyer, key: "hold".to_owned() }.request();
+        let request =
+            ReservationRequest { product: product.clone(), buyer, idempotency_key: "hold".to_owned() }
+                .request();
         for node in nodes.into_iter().cycle() {
-            if api.client.send(node, &request).await.is_ok_and(|response| response.is_definite()) {
+            if api.client.send(node, &request).await.is_ok_and(|response| response.is_final()) {
                 break;
             }
         }

@@ -116,10 +116,10 @@ impl BotScenario {
         let opens_at = SystemTime::now() + OPENING_DELAY;
         let fields = json!({ "payment": "none", "opens_at": format_rfc3339(opens_at) });
         let reserve = RequestTemplate::reserve(&self.fixture.add_product("open", self.units, fields).await);
-        let bot = async |connection: &mut Connection, buyer: u64, _: u32| {
+        let bot_turn = async |connection: &mut Connection, buyer: u64, _: u32| {
             try_reserve(connection, &reserve, buyer).await
         };
-        let human = async |connection: &mut Connection, buyer: u64, turn: u32| {
+        let human_turn = async |connection: &mut Connection, buyer: u64, turn: u32| {
             if turn == 0 {
                 let reaction_ms =
                     REACTION_MS.start + TestRng::new(0, buyer).below(REACTION_MS.end - REACTION_MS.start);
@@ -131,7 +131,7 @@ impl BotScenario {
                 TurnOutcome::GiveUp
             }
         };
-        self.run_until_sold_out("open", None, bot, human).await
+        self.run_until_sold_out("open", None, bot_turn, human_turn).await
     }
 
     /// Runs the sale with a queue. Returns the result, and the time that all buyers took to join.
@@ -148,29 +148,34 @@ impl BotScenario {
             RequestTemplate::poll_queue(group),
             RequestTemplate::reserve(group),
         );
-        let bot = async |connection: &mut Connection, buyer: u64, turn: u32| {
+        let bot_turn = async |connection: &mut Connection, buyer: u64, turn: u32| {
             connection.call(if turn.is_multiple_of(4) { &join } else { &poll }, buyer).await;
             try_reserve(connection, &reserve, buyer).await
         };
-        let (started_at, joined) = (Instant::now(), Cell::new(self.bot_count));
-        let human = async |connection: &mut Connection, buyer: u64, turn: u32| {
+        let (started_at, joined_count) = (Instant::now(), Cell::new(self.bot_count));
+        let human_turn = async |connection: &mut Connection, buyer: u64, turn: u32| {
             connection.call_expecting(if turn == 0 { &join } else { &poll }, buyer, 200).await;
-            joined.set(joined.get() + u64::from(turn == 0));
-            let place = connection.json();
-            if place["status"] == "admitted" && connection.call(&reserve, buyer).await == STATUS_GRANTED {
+            joined_count.set(joined_count.get() + u64::from(turn == 0));
+            let queue_entry = connection.json();
+            if queue_entry["status"] == "admitted" && connection.call(&reserve, buyer).await == STATUS_GRANTED
+            {
                 return TurnOutcome::GotUnit;
             }
-            place["poll_after_seconds"]
+            queue_entry["poll_after_seconds"]
                 .as_u64()
                 .map_or(TurnOutcome::GiveUp, |seconds| TurnOutcome::Wait(Duration::from_secs(seconds)))
         };
-        let operator = async {
-            wait_until("everyone has joined", SALE_TIMEOUT, || ready(joined.get() == self.buyer_count)).await;
+        let open_when_all_joined = async {
+            wait_until("everyone has joined", SALE_TIMEOUT, || ready(joined_count.get() == self.buyer_count))
+                .await;
             let arrival_time = started_at.elapsed();
             set_opening(OPENING_DELAY).await;
             arrival_time
         };
-        tokio::join!(self.run_until_sold_out("queue", Some(&join), bot, human), operator)
+        tokio::join!(
+            self.run_until_sold_out("queue", Some(&join), bot_turn, human_turn),
+            open_when_all_joined
+        )
     }
 
     /// Runs the sale as a lottery draw. Its closing time cannot be changed later, so it is estimated from
@@ -185,7 +190,7 @@ impl BotScenario {
             RequestTemplate::reserve(group),
         );
         let has_won = |connection: &Connection| connection.body().contains(r#""status":"won""#);
-        let bot = async |connection: &mut Connection, buyer: u64, turn: u32| {
+        let bot_turn = async |connection: &mut Connection, buyer: u64, turn: u32| {
             connection.call(if turn.is_multiple_of(4) { &enter } else { &poll }, buyer).await;
             if has_won(connection) {
                 TurnOutcome::GotUnit
@@ -193,15 +198,15 @@ impl BotScenario {
                 try_reserve(connection, &reserve, buyer).await
             }
         };
-        let human = async |connection: &mut Connection, buyer: u64, turn: u32| {
+        let human_turn = async |connection: &mut Connection, buyer: u64, turn: u32| {
             connection.call(if turn == 0 { &enter } else { &poll }, buyer).await;
             if connection.body().contains(r#""status":"entered""#) {
                 return TurnOutcome::Wait(time_until(round_due_at) + Duration::from_secs(1));
             }
             if has_won(connection) { TurnOutcome::GotUnit } else { TurnOutcome::GiveUp }
         };
-        let mut result = self.run_until_sold_out("draw", Some(&enter), bot, human).await;
-        result["present"] = self.fixture.get_access(group).await["draw"]["entries"].take();
+        let mut result = self.run_until_sold_out("draw", Some(&enter), bot_turn, human_turn).await;
+        result["present"] = self.fixture.get_sale_mode_and_state(group).await["draw"]["entries"].take();
         result
     }
 
@@ -211,8 +216,8 @@ impl BotScenario {
         &self,
         mode: &str,
         join: Option<&RequestTemplate>,
-        bot: impl AsyncFn(&mut Connection, u64, u32) -> TurnOutcome,
-        human: impl AsyncFn(&mut Connection, u64, u32) -> TurnOutcome,
+        bot_turn: impl AsyncFn(&mut Connection, u64, u32) -> TurnOutcome,
+        human_turn: impl AsyncFn(&mut Connection, u64, u32) -> TurnOutcome,
     ) -> Value {
         let started_at = Instant::now();
         let mut bot_connections = self.fixture.connect(BOT_CONNECTIONS).await;
@@ -235,16 +240,16 @@ impl BotScenario {
             sold() >= self.units
         };
         tokio::join!(
-            bots.run(&mut bot_connections, &is_over, bot),
-            humans.run(&mut human_connections, &is_over, human)
+            bots.run(&mut bot_connections, &is_over, bot_turn),
+            humans.run(&mut human_connections, &is_over, human_turn)
         );
         assert_eq!(sold(), self.units);
         let [bot_requests, human_requests] = [bot_connections, human_connections]
             .map(|connections| connections.iter().map(|connection| connection.requests_sent).sum::<u64>());
-        let requests = bot_requests + human_requests;
+        let request_count = bot_requests + human_requests;
         json!({
             "mode": mode, "present": self.buyer_count, "seconds": started_at.elapsed().as_secs_f64(),
-            "requests": requests, "bot_request_percent": 100.0 * bot_requests as f64 / requests as f64,
+            "requests": request_count, "bot_request_percent": 100.0 * bot_requests as f64 / request_count as f64,
             "bot_units": bots.units_won.get(), "bot_unit_percent": 100.0 * bots.units_won.get() as f64 / self.units as f64,
         })
     }

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::connection::{RequestTemplate, distribute_requests};
 use crate::fixture::{ClusterFixture, json_f64};
 
-const CONNECTIONS: usize = 256;
+const CONNECTION_COUNT: usize = 256;
 /// A round sends one request of each kind per this many waiting buyers.
 const BUYERS_PER_REQUEST: u64 = 50;
 /// Minimum requests of each kind per round, because CPU times have a resolution of only 10 ms.
@@ -33,7 +33,7 @@ struct CpuMicrosPerRequest {
     poll: f64,
 }
 
-pub(crate) async fn run(buyers: u64, rounds: u64) -> Value {
+pub(crate) async fn run(buyer_count: u64, round_count: u64) -> Value {
     let fixture = ClusterFixture::start().await;
     let group = fixture.add_product("queue", 1_000, json!({})).await;
     // The admitted buyers never reserve, so all others keep waiting, and each poll estimates a waiting time.
@@ -41,9 +41,9 @@ pub(crate) async fn run(buyers: u64, rounds: u64) -> Value {
     let hold = RequestTemplate::reserve(&fixture.add_product("plenty", 100_000_000, json!({})).await);
     let refusal = RequestTemplate::reserve(&fixture.add_product("gone", 0, json!({})).await);
     let (join, poll) = (RequestTemplate::join_queue(&group), RequestTemplate::poll_queue(&group));
-    let requests = (buyers / BUYERS_PER_REQUEST).max(REQUESTS_MIN);
+    let requests_per_round = (buyer_count / BUYERS_PER_REQUEST).max(REQUESTS_MIN);
 
-    let mut connections = fixture.connect(CONNECTIONS).await;
+    let mut connections = fixture.connect(CONNECTION_COUNT).await;
     let cpu_time = || fixture.cluster.nodes.iter().map(|node| node.cpu_time()).sum::<Duration>();
     let mut measure =
         async |template: &RequestTemplate, status: u16, count: u64, buyer: &dyn Fn(u64) -> u64| {
@@ -59,34 +59,34 @@ pub(crate) async fn run(buyers: u64, rounds: u64) -> Value {
     // Exclude the first joins from the memory measurement. They allocate connection and log buffers, which do
     // not grow with the queue.
     let memory = || fixture.cluster.nodes.iter().map(|node| node.memory_bytes() as f64).collect::<Vec<_>>();
-    let warm_up = buyers / 20;
+    let warm_up = buyer_count / 20;
     measure(&join, 200, warm_up, &|index| index).await;
     let before = memory();
-    let fill_micros = measure(&join, 200, buyers - warm_up, &|index| warm_up + index).await;
+    let fill_micros = measure(&join, 200, buyer_count - warm_up, &|index| warm_up + index).await;
     let growth: Vec<f64> = memory().iter().zip(before).map(|(after, before)| after - before).collect();
 
     let mut results = Vec::new();
     // The first round warms up the other kinds of request.
-    for round in 0..=rounds {
-        let new_buyer = |index| buyers + round * requests + index;
-        let waiting_buyer = |index| new_buyer(index) * POLL_STRIDE % buyers;
+    for round in 0..=round_count {
+        let new_buyer = |index| buyer_count + round * requests_per_round + index;
+        let waiting_buyer = |index| new_buyer(index) * POLL_STRIDE % buyer_count;
         results.push(CpuMicrosPerRequest {
-            hold: measure(&hold, STATUS_GRANTED, requests, &new_buyer).await,
-            join: measure(&join, 200, requests, &new_buyer).await,
-            refusal: measure(&refusal, STATUS_REFUSED, requests, &new_buyer).await,
-            poll: measure(&poll, 200, requests, &waiting_buyer).await,
+            hold: measure(&hold, STATUS_GRANTED, requests_per_round, &new_buyer).await,
+            join: measure(&join, 200, requests_per_round, &new_buyer).await,
+            refusal: measure(&refusal, STATUS_REFUSED, requests_per_round, &new_buyer).await,
+            poll: measure(&poll, 200, requests_per_round, &waiting_buyer).await,
         });
     }
     let summary = |metric: fn(&CpuMicrosPerRequest) -> f64| min_median_max(&results[1..], metric);
     json!({
-        "buyers": buyers, "rounds": rounds, "requests_per_round": requests,
-        "waiting_at_end": fixture.get_access(&group).await["queue"]["waiting"],
+        "buyers": buyer_count, "rounds": round_count, "requests_per_round": requests_per_round,
+        "waiting_at_end": fixture.get_sale_mode_and_state(&group).await["queue"]["waiting"],
         "hold_us": summary(|round| round.hold), "join_us": summary(|round| round.join),
         "refusal_us": summary(|round| round.refusal), "poll_us": summary(|round| round.poll),
         "join_per_hold": summary(|round| round.join / round.hold),
         "poll_per_refusal": summary(|round| round.poll / round.refusal),
         "join_while_filling_us": fill_micros,
-        "resident_bytes_per_buyer": min_median_max(&growth, |bytes| bytes / (buyers - warm_up) as f64),
+        "resident_bytes_per_buyer": min_median_max(&growth, |bytes| bytes / (buyer_count - warm_up) as f64),
     })
 }
 

@@ -2,7 +2,9 @@
 
 use std::time::{Duration, SystemTime};
 
-use cluster::{ApiRequest, Cluster, ClusterSettings, NODES, Product, TestBeacon, let_time_pass, wait_until};
+use cluster::{
+    ApiRequest, Cluster, ClusterSettings, NODE_IDS, Product, TestBeacon, let_time_pass, wait_until,
+};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -38,7 +40,7 @@ impl ClusterFixture {
     pub(crate) async fn connect(&self, count: usize) -> Vec<Connection> {
         let mut connections = Vec::new();
         for node in self.cluster.nodes.iter().cycle().take(count) {
-            connections.push(Connection::open(node.http).await);
+            connections.push(Connection::open(node.http_address).await);
         }
         connections
     }
@@ -60,11 +62,11 @@ impl ClusterFixture {
 
     /// Returns a product group's sale mode (open, queue or lottery draw), and the state of its queue, draw
     /// and waitlists.
-    pub(crate) async fn get_access(&self, group: &str) -> Value {
+    pub(crate) async fn get_sale_mode_and_state(&self, group: &str) -> Value {
         self.call_as_admin(ApiRequest::get(format!("/v1/groups/{group}/access"))).await
     }
 
-    pub(crate) async fn set_access(&self, group: &str, settings: Value) -> Value {
+    pub(crate) async fn set_sale_mode(&self, group: &str, settings: Value) -> Value {
         self.call_as_admin(ApiRequest::new(Method::PUT, format!("/v1/groups/{group}/access")).body(settings))
             .await
     }
@@ -81,7 +83,7 @@ impl ClusterFixture {
             "mode": "queue", "max_active": max_active, "admission_seconds": admission_seconds,
             "opens_at": format_rfc3339(opens_at),
         });
-        self.set_access(group, settings).await;
+        self.set_sale_mode(group, settings).await;
     }
 
     /// Starts a lottery draw. Returns the time at which the randomness beacon publishes the value that
@@ -93,23 +95,26 @@ impl ClusterFixture {
         delay_seconds: u64,
     ) -> SystemTime {
         let settings = json!({ "mode": "draw", "closes_at": format_rfc3339(closes_at), "draw_delay_seconds": delay_seconds });
-        cluster::timestamp_field(&self.set_access(group, settings).await["draw"], "round_due_at").unwrap()
+        cluster::timestamp_field(&self.set_sale_mode(group, settings).await["draw"], "round_due_at").unwrap()
     }
 
     /// Waits until the response to `GET /v1/groups/{group}/access` satisfies `condition`.
-    pub(crate) async fn wait_for_access(
+    pub(crate) async fn wait_for_sale_state(
         &self,
         group: &str,
         description: &str,
         condition: impl Fn(&Value) -> bool,
     ) {
-        wait_until(description, WAIT_TIMEOUT, || async { condition(&self.get_access(group).await) }).await;
+        wait_until(description, WAIT_TIMEOUT, || async {
+            condition(&self.get_sale_mode_and_state(group).await)
+        })
+        .await;
     }
 
     /// Returns the sum of the Raft terms of all shards. Every election raises the sum.
     pub(crate) async fn raft_term_sum(&self) -> u64 {
         let mut highest = 0;
-        for node in NODES {
+        for node in NODE_IDS {
             let shards = self.cluster.api.shards(node).await.expect("the node responds");
             highest = highest.max(shards.iter().map(|shard| shard.term).sum());
         }

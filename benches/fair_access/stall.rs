@@ -36,13 +36,13 @@ struct LatencyProbe<'a> {
     next_buyer: Cell<u64>,
 }
 
-pub(crate) async fn run(buyers: u64, rate: u32) -> Value {
-    let (fixture, units) = (&ClusterFixture::start().await, buyers / 10);
+pub(crate) async fn run(buyer_count: u64, holds_per_second: u32) -> Value {
+    let (fixture, units) = (&ClusterFixture::start().await, buyer_count / 10);
     let hold_request = RequestTemplate::reserve(&fixture.add_product("other", 100_000_000, json!({})).await);
     let probe = LatencyProbe {
         fixture,
         hold_request,
-        interval: Duration::from_secs(1) / rate,
+        interval: Duration::from_secs(1) / holds_per_second,
         next_buyer: Cell::new(0),
     };
     let mut steps = Vec::new();
@@ -50,17 +50,21 @@ pub(crate) async fn run(buyers: u64, rate: u32) -> Value {
     let queue = &fixture.add_product("queue", units, json!({})).await;
     fixture.set_queue(queue, 1_000, 3_600, SystemTime::now() + DISTANT_OPENING_DELAY).await;
     let (join, started_at) = (RequestTemplate::join_queue(queue), Instant::now());
-    distribute_requests(&mut fixture.connect(FILL_CONNECTIONS).await, buyers, async |connection, buyer| {
-        connection.call_expecting(&join, buyer, 200).await;
-    })
+    distribute_requests(
+        &mut fixture.connect(FILL_CONNECTIONS).await,
+        buyer_count,
+        async |connection, buyer| {
+            connection.call_expecting(&join, buyer, 200).await;
+        },
+    )
     .await;
     let fill_time = started_at.elapsed();
     let_time_pass(SETTLE_TIME).await;
     steps.push(probe.measure("quiet", SystemTime::now(), let_time_pass(BASELINE_DURATION)).await);
     let opens_at = SystemTime::now() + Duration::from_secs(2);
     fixture.set_queue(queue, 1_000, 3_600, opens_at).await;
-    let shuffled =
-        fixture.wait_for_access(queue, "the queue admits", |access| access["queue"]["state"] == "admitting");
+    let shuffled = fixture
+        .wait_for_sale_state(queue, "the queue admits", |access| access["queue"]["state"] == "admitting");
     steps.push(probe.measure("shuffle", opens_at, shuffled).await);
 
     // A draw's closing time cannot be moved, so it is estimated from the time that the queue took to fill.
@@ -68,19 +72,25 @@ pub(crate) async fn run(buyers: u64, rate: u32) -> Value {
     let closes_at = SystemTime::now() + fill_time.mul_f64(1.4) + SETTLE_TIME;
     let round_due_at = fixture.start_draw(draw, closes_at, DRAW_DELAY_SECONDS).await;
     let (enter, entries_end) = (RequestTemplate::enter_draw(draw), closes_at - Duration::from_secs(1));
-    distribute_requests(&mut fixture.connect(FILL_CONNECTIONS).await, buyers, async |connection, buyer| {
-        if SystemTime::now() < entries_end {
-            connection.call(&enter, buyer).await;
-        }
-    })
+    distribute_requests(
+        &mut fixture.connect(FILL_CONNECTIONS).await,
+        buyer_count,
+        async |connection, buyer| {
+            if SystemTime::now() < entries_end {
+                connection.call(&enter, buyer).await;
+            }
+        },
+    )
     .await;
-    let committed = fixture
-        .wait_for_access(draw, "the draw is committed", |access| access["draw"]["commitment"].is_string());
+    let committed = fixture.wait_for_sale_state(draw, "the draw is committed", |access| {
+        access["draw"]["commitment"].is_string()
+    });
     steps.push(probe.measure("commit", closes_at, committed).await);
-    let done = fixture.wait_for_access(draw, "the draw is done", |access| access["draw"]["status"] == "done");
+    let done =
+        fixture.wait_for_sale_state(draw, "the draw is done", |access| access["draw"]["status"] == "done");
     steps.push(probe.measure("draw", round_due_at, done).await);
 
-    let access_after_draw = fixture.get_access(draw).await;
+    let access_after_draw = fixture.get_sale_mode_and_state(draw).await;
     let waitlisted = access_after_draw["waitlisted"].as_u64().unwrap();
     assert!(
         access_after_draw["draw"]["winners"] == units && waitlisted >= units,
@@ -91,15 +101,15 @@ pub(crate) async fn run(buyers: u64, rate: u32) -> Value {
             ApiRequest::post(format!("/v1/products/{draw}/stock-adjustments")).idempotency_key("restock");
         fixture.call_as_admin(request.body(json!({ "delta": units, "reason": "delivery" }))).await;
         fixture
-            .wait_for_access(draw, "all units are offered", |access| {
+            .wait_for_sale_state(draw, "all units are offered", |access| {
                 access["waitlisted"] == waitlisted - units
             })
             .await;
     };
     steps.push(probe.measure("restock", SystemTime::now() + SETTLE_TIME, restocked).await);
     json!({
-        "shuffled": buyers, "entries": access_after_draw["draw"]["entries"], "units": units, "holds_per_second": rate,
-        "joins_per_second": buyers as f64 / fill_time.as_secs_f64(), "steps": steps,
+        "shuffled": buyer_count, "entries": access_after_draw["draw"]["entries"], "units": units, "holds_per_second": holds_per_second,
+        "joins_per_second": buyer_count as f64 / fill_time.as_secs_f64(), "steps": steps,
     })
 }
 

@@ -7,15 +7,15 @@ use raft::data_dir::DataDirOwner;
 
 use crate::past_sales::{self, buyer_id};
 
-const NODE: u64 = 1;
+const NODE_ID: u64 = 1;
 /// This and `SEGMENT_BYTES` equal the defaults of the settings `cluster.shards` and `storage.segment_bytes`.
-const SHARDS: u16 = 3;
+const SHARD_COUNT: u16 = 3;
 const SEGMENT_BYTES: u32 = 64 << 20;
 const TIMEOUT: Duration = Duration::from_secs(900);
 /// Interval between retries. It is short, because the benchmark measures the time until a retry succeeds.
 const RETRY_INTERVAL: Duration = Duration::from_millis(1);
 /// Interval between polls during archiving. It is long, so that polling does not slow the archiving.
-const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
+const ARCHIVE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Each request lists the orders of the buyer whose number is this much higher than the last. It is a large
 /// prime, so that consecutive requests read different pages of storage.
 const BUYER_STRIDE: u64 = 1_000_003;
@@ -29,14 +29,18 @@ pub(crate) struct NodeFixture {
 impl NodeFixture {
     /// Writes the node's data directory, without starting the node.
     pub(crate) fn prepare(order_count: u64) -> NodeFixture {
-        let settings =
-            ClusterSettings { nodes: 1, segment_bytes: SEGMENT_BYTES, ..ClusterSettings::light_load() };
-        let owner = DataDirOwner { cluster: settings.name.to_owned(), node: NODE, shards: SHARDS };
+        let settings = ClusterSettings {
+            storage_node_count: 1,
+            segment_bytes: SEGMENT_BYTES,
+            ..ClusterSettings::light_load()
+        };
+        let owner =
+            DataDirOwner { cluster: settings.name.to_owned(), node: NODE_ID, shard_count: SHARD_COUNT };
         let cluster = Cluster::prepare(settings);
         past_sales::write_data_dir(
-            &cluster.data_dir(NODE),
+            &cluster.data_dir(NODE_ID),
             &owner,
-            &cluster.ports.peer(NODE).to_string(),
+            &cluster.ports.peer(NODE_ID).to_string(),
             order_count,
         );
         NodeFixture { order_count, cluster, last_buyer: 0 }
@@ -47,24 +51,24 @@ impl NodeFixture {
     pub(crate) async fn start(&mut self, archive_after: &str) -> Duration {
         self.cluster.set_env("FLASHSALE__HISTORY__ARCHIVE_AFTER", archive_after);
         let started_at = Instant::now();
-        self.cluster.start_node(NODE);
-        while !self.cluster.api.is_ready(NODE).await {
+        self.cluster.start_node(NODE_ID);
+        while !self.cluster.api.is_ready(NODE_ID).await {
             self.wait_to_retry(started_at).await;
         }
         started_at.elapsed()
     }
 
     pub(crate) async fn stop(&mut self) {
-        assert!(self.cluster.stop(NODE).await.success());
+        assert!(self.cluster.stop(NODE_ID).await.success());
     }
 
     pub(crate) fn kill(&mut self) {
-        self.cluster.kill(&[NODE]);
+        self.cluster.kill(&[NODE_ID]);
     }
 
     /// Returns the resident set size.
     pub(crate) fn memory_mib(&mut self) -> f64 {
-        self.cluster.node(NODE).memory_bytes() as f64 / f64::from(1 << 20)
+        self.cluster.node(NODE_ID).memory_bytes() as f64 / f64::from(1 << 20)
     }
 
     /// Lists the orders of the next buyer. Returns the time that it took, including retries while the node is
@@ -75,8 +79,8 @@ impl NodeFixture {
         let (request, started_at) =
             (ApiRequest::get("/v1/orders").with_admin_token().buyer(&buyer), Instant::now());
         loop {
-            let response = self.cluster.api.client.send(NODE, &request).await;
-            if let Some(response) = response.ok().filter(|response| response.is_definite()) {
+            let response = self.cluster.api.client.send(NODE_ID, &request).await;
+            if let Some(response) = response.ok().filter(|response| response.is_final()) {
                 let (elapsed, orders) = (started_at.elapsed(), &response.body["data"]);
                 assert!(orders[0]["buyer_id"] == buyer && orders[1].is_null(), "{buyer}: {response:?}");
                 return elapsed;
@@ -87,8 +91,9 @@ impl NodeFixture {
 
     pub(crate) async fn wait_until_archived(&self) {
         wait_until("all orders are archived", TIMEOUT, async || {
-            let_time_pass(PROGRESS_INTERVAL).await;
-            self.cluster.api.metric_sum(NODE, "flashsale_archive_orders", "").await == Some(self.order_count)
+            let_time_pass(ARCHIVE_POLL_INTERVAL).await;
+            self.cluster.api.metric_sum(NODE_ID, "flashsale_archive_orders", "").await
+                == Some(self.order_count)
         })
         .await;
     }
@@ -97,9 +102,9 @@ impl NodeFixture {
     /// orders.
     pub(crate) async fn wait_for_snapshots(&self) {
         wait_until("the snapshots cover the whole log", TIMEOUT, async || {
-            let_time_pass(PROGRESS_INTERVAL).await;
-            self.cluster.api.shards(NODE).await.is_some_and(|shards| {
-                let mut replicas = shards.iter().map(|shard| shard.replica(NODE));
+            let_time_pass(ARCHIVE_POLL_INTERVAL).await;
+            self.cluster.api.shards(NODE_ID).await.is_some_and(|shards| {
+                let mut replicas = shards.iter().map(|shard| shard.replica(NODE_ID));
                 replicas.all(|replica| replica.is_some_and(|it| it.snapshot_index >= it.applied_index))
             })
         })
@@ -107,7 +112,7 @@ impl NodeFixture {
     }
 
     async fn wait_to_retry(&mut self, started_at: Instant) {
-        assert_eq!(self.cluster.node(NODE).try_wait(), None, "the node has exited");
+        assert_eq!(self.cluster.node(NODE_ID).try_wait(), None, "the node has exited");
         assert!(started_at.elapsed() < TIMEOUT, "the node is still unavailable after {TIMEOUT:?}");
         let_time_pass(RETRY_INTERVAL).await;
     }

@@ -72,16 +72,16 @@ impl NodeMeasurements {
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
     let options = Options::parse();
-    let sizes = [options.baseline_orders.unwrap_or(options.orders / 10), options.orders];
+    let order_counts = [options.baseline_orders.unwrap_or(options.orders / 10), options.orders];
     let started_at = Instant::now();
     let log = |step: &str| eprintln!("{:>4} s  {step}", started_at.elapsed().as_secs());
 
     log("writing the snapshots");
-    let mut nodes = sizes.map(|orders| (NodeFixture::prepare(orders), NodeMeasurements::default()));
+    let mut nodes = order_counts.map(|orders| (NodeFixture::prepare(orders), NodeMeasurements::default()));
     log("listing live orders");
-    for _ in 0..options.run.rounds().min(LIVE_ROUNDS_MAX) {
+    for _ in 0..options.run.round_count().min(LIVE_ROUNDS_MAX) {
         for (fixture, results) in &mut nodes {
-            measure_live(fixture, results).await;
+            measure_before_archiving(fixture, results).await;
         }
     }
     for (fixture, results) in &mut nodes {
@@ -89,16 +89,16 @@ async fn main() {
         measure_archiving(fixture, results).await;
     }
     log("restarting");
-    for _ in 0..options.run.rounds() {
+    for _ in 0..options.run.round_count() {
         for (fixture, results) in &mut nodes {
             measure_restart(fixture, results).await;
         }
     }
     log("done");
-    report(sizes, &nodes.map(|(_, results)| results), options.run.json);
+    print_report(order_counts, &nodes.map(|(_, results)| results), options.run.json);
 }
 
-async fn measure_live(fixture: &mut NodeFixture, results: &mut NodeMeasurements) {
+async fn measure_before_archiving(fixture: &mut NodeFixture, results: &mut NodeMeasurements) {
     results.record("live: start until ready, ms", None, millis(fixture.start("off").await));
     results.record(
         "live: first order list, ms",
@@ -133,11 +133,15 @@ async fn measure_archiving(fixture: &mut NodeFixture, results: &mut NodeMeasurem
 }
 
 async fn measure_restart(fixture: &mut NodeFixture, results: &mut NodeMeasurements) {
-    let (ready, list) = (fixture.start("0s").await, fixture.time_next_order_list().await);
+    let (startup_time, list_time) = (fixture.start("0s").await, fixture.time_next_order_list().await);
     results.record("archived: memory after restart and a read, MiB", MEMORY_RATIO_MAX, fixture.memory_mib());
-    results.record("archived: restart until ready, ms", RESTART_RATIO_MAX, millis(ready));
-    results.record("archived: restart until first read, ms", RESTART_RATIO_MAX, millis(ready + list));
-    results.record("archived: first order list, ms", LIST_RATIO_MAX, millis(list));
+    results.record("archived: restart until ready, ms", RESTART_RATIO_MAX, millis(startup_time));
+    results.record(
+        "archived: restart until first read, ms",
+        RESTART_RATIO_MAX,
+        millis(startup_time + list_time),
+    );
+    results.record("archived: first order list, ms", LIST_RATIO_MAX, millis(list_time));
     for _ in 0..LIST_REQUESTS_PER_START {
         results.record(
             "archived: median order list, ms",
@@ -147,12 +151,12 @@ async fn measure_restart(fixture: &mut NodeFixture, results: &mut NodeMeasuremen
     }
     // Also measure a restart after a crash, when the node may have to repair its index of archived orders.
     fixture.kill();
-    let (ready, list) = (fixture.start("0s").await, fixture.time_next_order_list().await);
-    results.record("archived: SIGKILL, restart until ready, ms", RESTART_RATIO_MAX, millis(ready));
+    let (startup_time, list_time) = (fixture.start("0s").await, fixture.time_next_order_list().await);
+    results.record("archived: SIGKILL, restart until ready, ms", RESTART_RATIO_MAX, millis(startup_time));
     results.record(
         "archived: SIGKILL, restart until first read, ms",
         RESTART_RATIO_MAX,
-        millis(ready + list),
+        millis(startup_time + list_time),
     );
     fixture.stop().await;
 }
@@ -161,7 +165,7 @@ fn millis(duration: Duration) -> f64 {
     duration.as_secs_f64() * 1e3
 }
 
-fn report(sizes: [u64; 2], [baseline, large]: &[NodeMeasurements; 2], is_json: bool) {
+fn print_report(order_counts: [u64; 2], [baseline, large]: &[NodeMeasurements; 2], is_json: bool) {
     let rows = baseline.0.iter().zip(&large.0).map(|(baseline, large)| {
         let medians = [baseline, large].map(|series| min_median_max(&series.samples, |&sample| sample)[1]);
         (large.name, medians, medians[1] / medians[0], large.ratio_max)
@@ -170,9 +174,9 @@ fn report(sizes: [u64; 2], [baseline, large]: &[NodeMeasurements; 2], is_json: b
         let rows = rows.map(|(name, medians, ratio, target)| {
             json!({ "name": name, "medians": medians, "ratio": ratio, "target": target })
         });
-        return println!("{}", json!({ "orders": sizes, "results": Vec::from_iter(rows) }));
+        return println!("{}", json!({ "orders": order_counts, "results": Vec::from_iter(rows) }));
     }
-    println!("{:<48}{:>11}{:>11}{:>7}  target", "orders", sizes[0], sizes[1], "ratio");
+    println!("{:<48}{:>11}{:>11}{:>7}  target", "orders", order_counts[0], order_counts[1], "ratio");
     for (name, [baseline, large], ratio, target) in rows {
         let verdict =
             |target| format!("  at most {target:.1}: {}", if ratio <= target { "met" } else { "MISSED" });

@@ -25,9 +25,9 @@ pub(crate) fn buyer_id(number: u64) -> String {
     format!("buyer-{number:012}")
 }
 
-/// Creates the data directory of a single-node cluster, with one archived product per shard and `orders` paid
+/// Creates the data directory of a single-node cluster, with one archived product per shard and `order_count` paid
 /// orders in total. The orders' reservations and idempotency keys have already expired.
-pub(crate) fn write_data_dir(path: &Path, owner: &DataDirOwner, peer_address: &str, orders: u64) {
+pub(crate) fn write_data_dir(path: &Path, owner: &DataDirOwner, peer_address: &str, order_count: u64) {
     let disk: Arc<dyn Disk> = Arc::new(RealDisk);
     let data_dir = DataDir::open(&disk, path, owner).expect("the data directory is created");
     let store = SnapshotStore::open(disk, &data_dir.snapshot_dir()).expect("the snapshot store opens");
@@ -37,8 +37,8 @@ pub(crate) fn write_data_dir(path: &Path, owner: &DataDirOwner, peer_address: &s
     let members = Membership::new(vec![[owner.node].into()], nodes).expect("the voter has an address");
     let meta = SnapshotMeta { last_log_id, last_membership: StoredMembership::new(last_log_id, members) };
     let write_shard = |id: ShardId| {
-        let buyers = Vec::from_iter((u64::from(id.0)..orders).step_by(owner.shards.into()));
-        let shard = run_sale(id, owner.shards, &buyers);
+        let buyers = Vec::from_iter((u64::from(id.0)..order_count).step_by(owner.shard_count.into()));
+        let shard = run_sale(id, owner.shard_count, &buyers);
         let mut writer = store.create(id, meta.clone()).expect("the snapshot is created");
         for chunk in shard.snapshot().chunks() {
             let length = u32::try_from(chunk.len()).expect("chunks are small").to_le_bytes();
@@ -47,17 +47,17 @@ pub(crate) fn write_data_dir(path: &Path, owner: &DataDirOwner, peer_address: &s
         writer.finish().expect("the snapshot is written");
     };
     std::thread::scope(|scope| {
-        for id in 0..owner.shards {
+        for id in 0..owner.shard_count {
             scope.spawn(move || write_shard(ShardId(id)));
         }
     });
 }
 
-fn run_sale(id: ShardId, shards: u16, buyers: &[u64]) -> Shard {
+fn run_sale(shard_id: ShardId, shard_count: u16, buyers: &[u64]) -> Shard {
     let now_ms = SystemTime::UNIX_EPOCH.elapsed().expect("the clock is set").as_secs() * 1_000;
-    let (mut shard, opens_at) = (Shard::new(id), now_ms - 5 * DAY_MS);
+    let (mut shard, opens_at) = (Shard::new(shard_id), now_ms - 5 * DAY_MS);
     let product: ProductId =
-        crate::product_id::product_id_on_shard(id.0, shards, 0).parse().expect("a product id");
+        crate::product_id::product_id_on_shard(shard_id.0, shard_count, 0).parse().expect("a product id");
     let price = Money { amount: 1_999, currency: "usd".parse().expect("a currency") };
     let terms = SaleTerms {
         name: "Ticket".parse().expect("a name"),
@@ -72,14 +72,15 @@ fn run_sale(id: ShardId, shards: u16, buyers: &[u64]) -> Shard {
         lane_count: 1,
     };
     for command in [
-        Command::InitShard(InitShard { secret: pseudo_random_bits(id.0.into()).to_le_bytes() }),
+        Command::InitShard(InitShard { secret: pseudo_random_bits(shard_id.0.into()).to_le_bytes() }),
         Command::UpgradeStateMachine(UpgradeStateMachine { version: MAX_STATE_MACHINE_VERSION }),
         Command::PutProduct(Box::new(PutProduct { product: product.clone(), terms, if_revision: None })),
     ] {
         apply(&mut shard, opens_at, vec![Proposal::new(command)]);
     }
     for (now, buyers) in (opens_at..).zip(buyers.chunks(ORDERS_PER_BATCH)) {
-        let purchases = buyers.iter().flat_map(|&buyer| purchase_proposals(id, now, &product, price, buyer));
+        let purchases =
+            buyers.iter().flat_map(|&buyer| purchase_proposals(shard_id, now, &product, price, buyer));
         apply(&mut shard, now, purchases.collect());
     }
     apply(&mut shard, now_ms - 4 * DAY_MS, vec![Proposal::new(Command::ArchiveProduct(product))]);

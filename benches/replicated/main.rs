@@ -20,7 +20,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::Parser;
-use harness::{AnalysisOptions, CpuProfile, RunOptions, ServerProcess, binary_under_test, cpu_time};
+use harness::{AnalysisOptions, CpuProfile, RunOptions, RunningServer, binary_under_test, cpu_time};
 use peer_client::{AfterHold, PeerClient};
 use table::{CaseResults, RoundResult};
 
@@ -54,7 +54,7 @@ const LOG_COUNTERS: [&str; 3] = [
 /// A running cluster of one flashsale build, and its client.
 struct RunningBuild {
     client: PeerClient,
-    cluster: ServerProcess,
+    cluster: RunningServer,
 }
 
 fn main() {
@@ -64,7 +64,7 @@ fn main() {
         options.chunks.iter().map(move |&chunk_size| CaseResults::new(callers, chunk_size))
     });
     let rows: Vec<CaseResults> = rows.map(|row| measure_row(row, &options)).collect();
-    table::print(&rows, sync_micros, options.run.json);
+    table::print_results(&rows, sync_micros, options.run.json);
 }
 
 /// Measures one row of the result table on new clusters, so that holds from earlier rows do not affect it.
@@ -72,16 +72,16 @@ fn measure_row(mut row: CaseResults, options: &Options) -> CaseResults {
     let build = start_build(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")));
     let baseline = options.analysis.against.as_deref().map(start_build);
     let duration = options.run.round_duration();
-    for _ in 0..options.run.rounds() {
-        row.rounds.push(measure(&build, &row, duration));
-        row.baseline_rounds.extend(baseline.as_ref().map(|baseline| measure(baseline, &row, duration)));
+    for _ in 0..options.run.round_count() {
+        row.rounds.push(measure_round(&build, &row, duration));
+        row.baseline_rounds.extend(baseline.as_ref().map(|baseline| measure_round(baseline, &row, duration)));
     }
     row.profile = options.analysis.profile_duration().map(|duration| record_profile(&build, &row, duration));
     row
 }
 
 fn start_build(binary: &Path) -> RunningBuild {
-    let cluster = ServerProcess::start_cluster(binary, &[]);
+    let cluster = RunningServer::start_cluster(binary, &[]);
     cluster.add_sample_stock(binary);
     let client = PeerClient::connect(&cluster, &["sample"], 3);
     client.run_closed_loop(8, 100, WARM_UP, AfterHold::Keep);
@@ -93,7 +93,8 @@ fn record_profile(
     row: &CaseResults,
     duration: Duration,
 ) -> CpuProfile {
-    let run_load = || drop(client.run_closed_loop(row.callers, row.chunk_size, duration, AfterHold::Keep));
+    let run_load =
+        || drop(client.run_closed_loop(row.caller_count, row.chunk_size, duration, AfterHold::Keep));
     CpuProfile::record(
         &cluster.pids,
         row.median(|round| round.cpu_us - round.client_cpu_us),
@@ -102,14 +103,14 @@ fn record_profile(
     )
 }
 
-fn measure(
+fn measure_round(
     RunningBuild { client, cluster }: &RunningBuild,
     row: &CaseResults,
     duration: Duration,
 ) -> RoundResult {
     let cpu_nanos = || [cluster.cpu_nanos(), cpu_time::total_nanos(std::process::id().try_into().unwrap())];
     let (counters_before, cpu_before) = (cluster.read_counters(LOG_COUNTERS), cpu_nanos());
-    let result = client.run_closed_loop(row.callers, row.chunk_size, duration, AfterHold::Keep);
+    let result = client.run_closed_loop(row.caller_count, row.chunk_size, duration, AfterHold::Keep);
     let cpu_after = cpu_nanos();
     let [nodes_cpu, client_cpu] =
         [0, 1].map(|index| (cpu_after[index] as f64 - cpu_before[index] as f64) / 1e3);
@@ -118,14 +119,14 @@ fn measure(
     assert!(result.expected_count > 0, "no hold was granted and {} were rejected", result.unexpected_count);
     let (held, seconds) = (result.expected_count as f64, result.elapsed.as_secs_f64());
     RoundResult {
-        holds_per_second: result.rate(),
+        holds_per_second: result.expected_per_second(),
         rejected_fraction: result.unexpected_count as f64 / (held + result.unexpected_count as f64),
         p50_ms: result.latency_ms(0.5),
         p99_ms: result.latency_ms(0.99),
         cpu_us: (nodes_cpu + client_cpu) / held,
         client_cpu_us: client_cpu / held,
         log_bytes_per_hold: bytes / held,
-        entries_per_second: entries / seconds,
-        syncs_per_second: syncs / seconds,
+        log_entries_per_second: entries / seconds,
+        disk_syncs_per_second: syncs / seconds,
     }
 }

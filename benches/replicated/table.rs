@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 /// The measurements for one combination of concurrent callers and chunk size.
 pub(crate) struct CaseResults {
-    pub(crate) callers: usize,
+    pub(crate) caller_count: usize,
     /// The number of holds (reservations) that one call requests.
     pub(crate) chunk_size: usize,
     pub(crate) rounds: Vec<RoundResult>,
@@ -27,13 +27,19 @@ pub(crate) struct RoundResult {
     pub(crate) client_cpu_us: f64,
     /// The bytes that all nodes together write to their Raft logs, per hold.
     pub(crate) log_bytes_per_hold: f64,
-    pub(crate) entries_per_second: f64,
-    pub(crate) syncs_per_second: f64,
+    pub(crate) log_entries_per_second: f64,
+    pub(crate) disk_syncs_per_second: f64,
 }
 
 impl CaseResults {
-    pub(crate) fn new(callers: usize, chunk_size: usize) -> CaseResults {
-        CaseResults { callers, chunk_size, rounds: Vec::new(), baseline_rounds: Vec::new(), profile: None }
+    pub(crate) fn new(caller_count: usize, chunk_size: usize) -> CaseResults {
+        CaseResults {
+            caller_count,
+            chunk_size,
+            rounds: Vec::new(),
+            baseline_rounds: Vec::new(),
+            profile: None,
+        }
     }
 
     fn min_median_max(&self, metric: impl Fn(&RoundResult) -> f64) -> [f64; 3] {
@@ -55,17 +61,19 @@ impl CaseResults {
     }
 
     fn print_details(&self) {
-        let CaseResults { callers, chunk_size, .. } = self;
-        println!("{callers} × {chunk_size}: client {:.2} µs", self.median(|round| round.client_cpu_us));
+        let CaseResults { caller_count, chunk_size, .. } = self;
+        println!("{caller_count} × {chunk_size}: client {:.2} µs", self.median(|round| round.client_cpu_us));
         if let Some([holds, cpu, p99]) = self.baseline_ratios() {
-            println!("{callers} × {chunk_size}: ÷ against: holds/s {holds:.2}, CPU {cpu:.2}, p99 {p99:.2}");
+            println!(
+                "{caller_count} × {chunk_size}: ÷ against: holds/s {holds:.2}, CPU {cpu:.2}, p99 {p99:.2}"
+            );
         }
-        self.profile.iter().for_each(|profile| println!("{callers} × {chunk_size}: nodes {profile}"));
+        self.profile.iter().for_each(|profile| println!("{caller_count} × {chunk_size}: nodes {profile}"));
     }
 
     fn to_json(&self) -> Value {
         json!({
-            "callers": self.callers,
+            "callers": self.caller_count,
             "chunk": self.chunk_size,
             "holds_per_second": self.min_median_max(|round| round.holds_per_second),
             "turned_away": self.median(|round| round.rejected_fraction),
@@ -76,13 +84,13 @@ impl CaseResults {
             "against": self.baseline_ratios().map(|[holds, cpu, p99]| json!({"holds": holds, "cpu": cpu, "p99": p99})),
             "profile": self.profile.as_ref().map(CpuProfile::to_json),
             "bytes": self.median(|round| round.log_bytes_per_hold),
-            "entries_per_second": self.median(|round| round.entries_per_second),
-            "syncs_per_second": self.median(|round| round.syncs_per_second),
+            "entries_per_second": self.median(|round| round.log_entries_per_second),
+            "syncs_per_second": self.median(|round| round.disk_syncs_per_second),
         })
     }
 }
 
-pub(crate) fn print(rows: &[CaseResults], sync_micros: f64, as_json: bool) {
+pub(crate) fn print_results(rows: &[CaseResults], sync_micros: f64, as_json: bool) {
     if as_json {
         let rows: Vec<Value> = rows.iter().map(CaseResults::to_json).collect();
         return println!("{}", json!({ "replicated": rows, "fdatasync_us": sync_micros }));
@@ -107,7 +115,7 @@ pub(crate) fn print(rows: &[CaseResults], sync_micros: f64, as_json: bool) {
             (row.min_median_max(|round| round.holds_per_second), row.min_median_max(|round| round.cpu_us));
         println!(
             "{:>7} {:>6} {rate:>10.0} {:>20} {:>8.2} {:>8.2} {:>7.2} {:>15} {:>7.0} {:>9.0} {:>8.0} {:>7.1}%",
-            row.callers,
+            row.caller_count,
             row.chunk_size,
             format!("{min:.0} to {max:.0}"),
             row.median(|round| round.p50_ms),
@@ -115,8 +123,8 @@ pub(crate) fn print(rows: &[CaseResults], sync_micros: f64, as_json: bool) {
             cpu[1],
             format!("{:.2} to {:.2}", cpu[0], cpu[2]),
             row.median(|round| round.log_bytes_per_hold),
-            row.median(|round| round.entries_per_second),
-            row.median(|round| round.syncs_per_second),
+            row.median(|round| round.log_entries_per_second),
+            row.median(|round| round.disk_syncs_per_second),
             row.median(|round| round.rejected_fraction) * 100.0,
         );
     }

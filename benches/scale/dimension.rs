@@ -1,7 +1,7 @@
 //! The quantities that the scale benchmark varies, and how it measures each one.
 
 use clap::ValueEnum;
-use harness::{HttpClients, LoadResult, RunOptions, STATUS_REFUSED, ServerProcess, binary_under_test};
+use harness::{HttpClients, LoadResult, RunOptions, RunningServer, STATUS_REFUSED, binary_under_test};
 
 use crate::peer_client::{AfterHold, PeerClient};
 use crate::product_id::product_id_on_shard;
@@ -20,7 +20,7 @@ pub(crate) enum Dimension {
 }
 
 /// Number of clients that call the cluster concurrently.
-const CALLERS: usize = 16;
+const CALLER_COUNT: usize = 16;
 /// Number of holds that one call requests during the measurement.
 const HOLDS_PER_CALL: usize = 100;
 /// Maximum number of holds that one call requests while the cluster is filled before the measurement.
@@ -34,7 +34,7 @@ pub(crate) struct RoundResult {
     pub(crate) p50_ms: f64,
     pub(crate) p99_ms: f64,
     /// CPU time that the nodes spent per response, in microseconds.
-    pub(crate) cpu_us: f64,
+    pub(crate) cpu_us_per_response: f64,
 }
 
 impl Dimension {
@@ -51,10 +51,12 @@ impl Dimension {
     /// Starts a cluster and measures it at `size`.
     pub(crate) fn measure(self, size: usize, options: &RunOptions) -> Vec<RoundResult> {
         let binary = binary_under_test(env!("CARGO_BIN_EXE_flashsale"));
-        let shards =
+        let shard_count =
             if self == Dimension::Shards { u16::try_from(size).unwrap() } else { DEFAULT_SHARD_COUNT };
-        let cluster =
-            ServerProcess::start_cluster(&binary, &[("FLASHSALE__CLUSTER__SHARDS", &shards.to_string())]);
+        let cluster = RunningServer::start_cluster(
+            &binary,
+            &[("FLASHSALE__CLUSTER__SHARDS", &shard_count.to_string())],
+        );
         let duration = options.round_duration();
         if self == Dimension::Connections {
             let mut clients = HttpClients::connect(&cluster.addresses, size);
@@ -64,23 +66,27 @@ impl Dimension {
             return measure_rounds(&cluster, options, || clients.run_closed_loop(duration, STATUS_REFUSED));
         }
         let products: Vec<String> = match self {
-            Dimension::Products => (0..size).map(|number| product_id_on_shard(0, shards, number)).collect(),
-            Dimension::Shards => (0..shards).map(|shard| product_id_on_shard(shard, shards, 0)).collect(),
-            _ => vec![product_id_on_shard(0, shards, 0)],
+            Dimension::Products => {
+                (0..size).map(|number| product_id_on_shard(0, shard_count, number)).collect()
+            }
+            Dimension::Shards => {
+                (0..shard_count).map(|shard| product_id_on_shard(shard, shard_count, 0)).collect()
+            }
+            _ => vec![product_id_on_shard(0, shard_count, 0)],
         };
         cluster.create_products(&products);
         let products: Vec<&str> = products.iter().map(String::as_str).collect();
-        let client = PeerClient::connect(&cluster, &products, shards);
-        let live_holds = if self == Dimension::Holds { size } else { HOLDS_PER_CALL };
-        client.create_holds(live_holds, HOLDS_PER_CALL.max(PRELOAD_HOLDS_PER_CALL.min(live_holds)));
+        let client = PeerClient::connect(&cluster, &products, shard_count);
+        let live_hold_count = if self == Dimension::Holds { size } else { HOLDS_PER_CALL };
+        client.create_holds(live_hold_count, HOLDS_PER_CALL.max(PRELOAD_HOLDS_PER_CALL.min(live_hold_count)));
         measure_rounds(&cluster, options, || {
-            client.run_closed_loop(CALLERS, HOLDS_PER_CALL, duration, AfterHold::Cancel)
+            client.run_closed_loop(CALLER_COUNT, HOLDS_PER_CALL, duration, AfterHold::Cancel)
         })
     }
 }
 
 fn measure_rounds(
-    cluster: &ServerProcess,
+    cluster: &RunningServer,
     options: &RunOptions,
     mut run_load: impl FnMut() -> LoadResult,
 ) -> Vec<RoundResult> {
@@ -92,13 +98,13 @@ fn measure_rounds(
             "{} requests had the expected result, but others did not",
             result.expected_count
         );
-        let cpu_us = result.micros_per_request(cluster.cpu_nanos() - cpu_before);
+        let cpu_us_per_response = result.micros_per_request(cluster.cpu_nanos() - cpu_before);
         RoundResult {
-            responses_per_second: result.rate(),
+            responses_per_second: result.expected_per_second(),
             p50_ms: result.latency_ms(0.5),
             p99_ms: result.latency_ms(0.99),
-            cpu_us,
+            cpu_us_per_response,
         }
     };
-    (0..options.rounds()).map(round).collect()
+    (0..options.round_count()).map(round).collect()
 }

@@ -39,24 +39,24 @@ fn main() {
     for dimension in dimensions.filter(|dimension| options.only.is_none_or(|only| only == *dimension)) {
         let sizes = dimension.sizes();
         let sizes = if options.run.quick { &sizes[..1] } else { sizes };
-        rows.extend(sizes.iter().map(|&size| Row {
+        rows.extend(sizes.iter().map(|&size| SizeMeasurement {
             dimension,
             size,
             rounds: dimension.measure(size, &options.run),
         }));
     }
-    print(&rows, options.run.json);
+    print_results(&rows, options.run.json);
 }
 
 /// The measurements for one size of one dimension.
-struct Row {
+struct SizeMeasurement {
     dimension: Dimension,
     size: usize,
     rounds: Vec<RoundResult>,
 }
 
-impl Row {
-    fn name(&self) -> String {
+impl SizeMeasurement {
+    fn dimension_name(&self) -> String {
         self.dimension.to_possible_value().unwrap().get_name().to_owned()
     }
 
@@ -66,19 +66,19 @@ impl Row {
 
     fn to_json(&self) -> Value {
         json!({
-            "grows": self.name(),
+            "grows": self.dimension_name(),
             "size": self.size,
             "answers_per_second": self.min_median_max(|round| round.responses_per_second),
             "p50_ms": self.min_median_max(|round| round.p50_ms),
             "p99_ms": self.min_median_max(|round| round.p99_ms),
-            "cpu_us": self.min_median_max(|round| round.cpu_us),
+            "cpu_us": self.min_median_max(|round| round.cpu_us_per_response),
         })
     }
 }
 
-fn print(rows: &[Row], as_json: bool) {
+fn print_results(rows: &[SizeMeasurement], as_json: bool) {
     if as_json {
-        let rows: Vec<Value> = rows.iter().map(Row::to_json).collect();
+        let rows: Vec<Value> = rows.iter().map(SizeMeasurement::to_json).collect();
         return println!("{}", json!({ "scale": rows }));
     }
     println!(
@@ -89,12 +89,12 @@ fn print(rows: &[Row], as_json: bool) {
         let [min, rate, max] = row.min_median_max(|round| round.responses_per_second);
         println!(
             "{:<12} {:>10} {rate:>10.0} {:>20} {:>8.1} {:>8.1} {:>8.2}",
-            row.name(),
+            row.dimension_name(),
             row.size,
             format!("{min:.0} to {max:.0}"),
             row.min_median_max(|round| round.p50_ms)[1],
             row.min_median_max(|round| round.p99_ms)[1],
-            row.min_median_max(|round| round.cpu_us)[1],
+            row.min_median_max(|round| round.cpu_us_per_response)[1],
         );
     }
 }

@@ -13,7 +13,7 @@ use engine::{
     Command, IdempotencyFingerprint, IdempotencyScope, OrderId, ProductId, ReservationId, ShardId,
     UnixMillis, codec,
 };
-use harness::{LoadResult, ServerProcess, zero_padded_digits};
+use harness::{LoadResult, RunningServer, zero_padded_digits};
 use node::call;
 use node::route::{ForwardRequest, ForwardResponse};
 use node::shard::leader_info::LeaderInfoResponse;
@@ -48,7 +48,7 @@ struct ShardCaller {
     /// The leader's latest term, and a lower bound on the leader's clock.
     leader_info: Cell<LeaderInfoResponse>,
     /// Sequence number of the next hold.
-    next_number: Cell<u64>,
+    next_sequence_number: Cell<u64>,
 }
 
 /// What the client does with each chunk of holds once they are granted.
@@ -61,7 +61,7 @@ pub(crate) enum AfterHold {
 
 impl PeerClient {
     /// Connects to the leaders of the shards that own `products`.
-    pub(crate) fn connect(cluster: &ServerProcess, products: &[&str], shards: u16) -> PeerClient {
+    pub(crate) fn connect(cluster: &RunningServer, products: &[&str], shard_count: u16) -> PeerClient {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let peers = {
             let _in_runtime = runtime.enter();
@@ -71,12 +71,15 @@ impl PeerClient {
         let mut by_shard = BTreeMap::<ShardId, Vec<_>>::new();
         for id in products {
             let product = id.parse::<ProductId>().unwrap();
-            by_shard.entry(product.shard(shards)).or_default().push((product, scope_template(id).into()));
+            by_shard
+                .entry(product.shard(shard_count))
+                .or_default()
+                .push((product, scope_template(id).into()));
         }
         let callers = by_shard.into_iter().map(|(shard, products)| {
             let leader_info = Cell::new(runtime.block_on(find_leader(&peers, shard)));
-            let (peers, next_number) = (peers.clone(), Cell::new(0));
-            Rc::new(ShardCaller { peers, shard, products, leader_info, next_number })
+            let (peers, next_sequence_number) = (peers.clone(), Cell::new(0));
+            Rc::new(ShardCaller { peers, shard, products, leader_info, next_sequence_number })
         });
         PeerClient { callers: callers.collect(), runtime }
     }
@@ -114,7 +117,7 @@ impl PeerClient {
         let mut missing = count;
         self.runtime.block_on(async {
             for caller in self.callers.iter().cycle().take(2 * count.div_ceil(chunk_size)) {
-                missing = missing.saturating_sub(caller.hold_chunk(chunk_size).await.1);
+                missing = missing.saturating_sub(caller.request_hold_chunk(chunk_size).await.1);
                 if missing == 0 {
                     return;
                 }
@@ -136,7 +139,7 @@ impl ShardCaller {
         while let sent_at = Instant::now()
             && sent_at < deadline
         {
-            let (first, held) = self.hold_chunk(chunk_size).await;
+            let (first, held) = self.request_hold_chunk(chunk_size).await;
             result.borrow_mut().record(sent_at, held as u64, (chunk_size - held) as u64);
             if after_hold == AfterHold::Cancel {
                 self.cancel_chunk(first, chunk_size).await;
@@ -145,9 +148,9 @@ impl ShardCaller {
     }
 
     /// Sends one chunk of holds. Returns the first hold's sequence number and the number granted.
-    async fn hold_chunk(&self, chunk_size: usize) -> (u64, usize) {
-        let first = self.next_number.replace(self.next_number.get() + chunk_size as u64);
-        (first, self.forward((first..).take(chunk_size).map(|number| self.reserve_op(number))).await)
+    async fn request_hold_chunk(&self, chunk_size: usize) -> (u64, usize) {
+        let first = self.next_sequence_number.replace(self.next_sequence_number.get() + chunk_size as u64);
+        (first, self.send_to_leader((first..).take(chunk_size).map(|number| self.reserve_op(number))).await)
     }
 
     async fn cancel_chunk(&self, first: u64, chunk_size: usize) {
@@ -155,12 +158,12 @@ impl ShardCaller {
             let reservation = ReservationId::new(self.shard, ID_TIMESTAMP_MS, number);
             ShardOp::Command(Command::Cancel(Cancel { reservation, buyer: None }), None)
         };
-        let cancelled = self.forward((first..).take(chunk_size).map(cancel)).await;
+        let cancelled = self.send_to_leader((first..).take(chunk_size).map(cancel)).await;
         assert_eq!(cancelled, chunk_size, "some holds were not cancelled");
     }
 
     /// Sends `ops` to the leader and returns how many succeeded.
-    async fn forward(&self, ops: impl Iterator<Item = ShardOp<IdempotencyFingerprint>>) -> usize {
+    async fn send_to_leader(&self, ops: impl Iterator<Item = ShardOp<IdempotencyFingerprint>>) -> usize {
         let LeaderInfoResponse { leader_term, now, .. } = self.leader_info.get();
         let not_after = UnixMillis(now.0 + 10_000);
         let request = |op| LeaderRequest { op, leader_term, sent_at: now, not_after };

@@ -57,7 +57,7 @@ pub fn parse_file(bytes: &[u8], column: Option<&str>) -> Result<Vec<String>, Err
     }
     let text = delimited::unify_line_breaks(&text);
     let (separator, header) = detect_layout(&text, column);
-    let (bytes, unclosed_row) = delimited::normalize(&text, separator);
+    let (bytes, unclosed_row) = delimited::normalize_csv(&text, separator);
     if let Some(row) = unclosed_row {
         return Err(Error::Row(row, "a quote is not closed; close it".to_owned()));
     }
@@ -126,7 +126,7 @@ impl Row {
 
 fn non_blank_rows(bytes: &[u8], separator: u8) -> impl Iterator<Item = Row> {
     // Reading cannot fail: the input is in memory and valid UTF-8, and rows may differ in length.
-    let records = delimited::reader(bytes, separator).into_records().map_while(Result::ok);
+    let records = delimited::csv_reader(bytes, separator).into_records().map_while(Result::ok);
     let rows = (1..).zip(records).map(|(number, record)| Row {
         number,
         cells: record.iter().map(|cell| cell.trim_matches(sheet::is_padding).to_owned()).collect(),
@@ -186,7 +186,7 @@ impl Header {
 /// separator that gives the most cells.
 fn detect_layout(text: &str, column: Option<&str>) -> (u8, Option<Header>) {
     let candidates = b"|\t;,".iter().filter_map(|&separator| {
-        let (bytes, _) = delimited::normalize(text, separator);
+        let (bytes, _) = delimited::normalize_csv(text, separator);
         let first_rows = || non_blank_rows(&bytes, separator).take(HEADER_SEARCH_ROWS);
         let header = first_rows().find_map(|row| Header::find(row, column));
         let header_width = header.as_ref().map_or(0, |header| header.row.cells.len());

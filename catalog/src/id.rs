@@ -10,7 +10,7 @@ const ID_LEN_MAX: usize = 64;
 const GROUP_LEN_MAX: usize = 44;
 
 /// Returns `article` for a product without variants, otherwise `article.variant`.
-pub(crate) fn derive(article: &str, variant: &[&str]) -> String {
+pub(crate) fn derive_product_id(article: &str, variant: &[&str]) -> String {
     // The article becomes the product group, the first segment of the id. If a segment needs a hash suffix,
     // the group gets a longer one, because it must be unique in the whole catalog. A variant must be unique
     // only within its group.

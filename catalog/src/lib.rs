@@ -42,14 +42,19 @@ pub struct SizeLimits {
     /// Maximum size after decompression. An XLSX shared string counts once for each cell that uses it.
     pub expanded_bytes: usize,
     /// Maximum number of rows below the header.
-    pub rows: usize,
+    pub row_count: usize,
     /// Maximum number of non-empty cells.
-    pub cells: usize,
+    pub cell_count: usize,
 }
 
 impl Default for SizeLimits {
     fn default() -> SizeLimits {
-        SizeLimits { file_bytes: FILE_BYTES_MAX, expanded_bytes: 512 << 20, rows: 250_000, cells: 10_000_000 }
+        SizeLimits {
+            file_bytes: FILE_BYTES_MAX,
+            expanded_bytes: 512 << 20,
+            row_count: 250_000,
+            cell_count: 10_000_000,
+        }
     }
 }
 
@@ -69,7 +74,7 @@ pub struct ParseOptions {
     /// The currency of rows that have none.
     pub currency: Option<String>,
     /// The default payment mode of new products. The mode says who collects the payment.
-    pub payment: Option<String>,
+    pub payment_mode: Option<String>,
     /// The default stock of new products.
     pub stock: Option<u64>,
     /// The default opening time of new products.
@@ -105,15 +110,15 @@ impl Catalog {
             .map(money::parse_currency)
             .transpose()
             .map_err(Error::InvalidOption)?;
-        options.payment = options
-            .payment
+        options.payment_mode = options
+            .payment_mode
             .as_deref()
             .map(parsed_product::parse_payment_mode)
             .transpose()
             .map_err(Error::InvalidOption)?;
         let mut report = ImportReport::default();
-        let sheet = sheet::read(bytes, &options, &mut report)?;
-        let parsed_products = product_rows::read(&sheet, &options, now, &mut report)?;
+        let sheet = sheet::read_sheet(bytes, &options, &mut report)?;
+        let parsed_products = product_rows::read_products(&sheet, &options, now, &mut report)?;
         Ok(Catalog { parsed_products, report, options, now })
     }
 }

@@ -1,6 +1,6 @@
 //! Converts between stored amounts (minor units) and prices as people write them (major units).
 
-fn find_iso(currency: &str) -> Option<iso_currency::Currency> {
+fn find_iso_currency(currency: &str) -> Option<iso_currency::Currency> {
     iso_currency::Currency::from_code(&currency.to_ascii_uppercase())
 }
 
@@ -9,7 +9,7 @@ fn find_iso(currency: &str) -> Option<iso_currency::Currency> {
 /// Amounts go to Stripe unchanged, so Stripe's exceptions override ISO 4217:
 /// <https://docs.stripe.com/currencies#special-cases>.
 pub fn decimal_places(currency: &str) -> Option<usize> {
-    match find_iso(currency)? {
+    match find_iso_currency(currency)? {
         iso_currency::Currency::ISK | iso_currency::Currency::UGX => Some(2),
         iso_currency::Currency::MGA => Some(0),
         other => other.exponent().map(usize::from),
@@ -57,7 +57,7 @@ pub(crate) fn currency_for_symbol(symbol: &str) -> Option<String> {
 /// Whether a price in `currency` can be written with `symbol`.
 pub(crate) fn accepts_symbol(currency: &str, symbol: &str) -> bool {
     let symbol = symbol.trim_end_matches('.');
-    let iso_symbol = find_iso(currency).map(|currency| currency.symbol().symbol).unwrap_or_default();
+    let iso_symbol = find_iso_currency(currency).map(|currency| currency.symbol().symbol).unwrap_or_default();
     currency_for_symbol(symbol).as_deref() == Some(currency)
         || iso_symbol.trim_end_matches('.').eq_ignore_ascii_case(symbol)
         || (symbol == "$" && iso_symbol.contains('$'))

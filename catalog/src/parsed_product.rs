@@ -55,7 +55,12 @@ impl PriceText {
             .filter(|symbol| !symbol.is_empty())
             .map(text::abbreviate)
             .collect();
-        Some(PriceText { field, number: number.to_owned(), symbols, separator: record.separator(field) })
+        Some(PriceText {
+            field,
+            number: number.to_owned(),
+            symbols,
+            separator: record.decimal_separator(field),
+        })
     }
 
     /// The currency that the cell or its header names.
@@ -91,7 +96,9 @@ impl ParsedProduct {
         option_values: &[&str],
     ) -> Result<ParsedProduct, FieldError> {
         let read_count = |field, range| {
-            record.parse(field, |text| check_range(number::parse(text, 0, record.separator(field))?, range))
+            record.parse(field, |text| {
+                check_range(number::parse(text, 0, record.decimal_separator(field))?, range)
+            })
         };
         let read_limit = |field| read_count(field, 1..=u32::MAX.into());
         let read_time = |field| {
@@ -106,7 +113,7 @@ impl ParsedProduct {
         };
         let read_seconds = |field| {
             record.parse(field, |text| {
-                let seconds = number::parse(text, 0, record.separator(field)).or_else(|error| {
+                let seconds = number::parse(text, 0, record.decimal_separator(field)).or_else(|error| {
                     if text.contains(char::is_alphabetic) {
                         time::parse_seconds(text).map_err(|error| error.to_string())
                     } else {
@@ -169,7 +176,7 @@ impl ParsedProduct {
             currency: record.parse("currency", money::parse_currency)?,
             stock: read_count("stock", 0..=limits::STOCK_MAX)?,
             expected_sold: read_count("expected_sold", 0..=limits::STOCK_MAX)?,
-            paused: read_paused(record)?.max(read_paused(&record.article_record())?),
+            paused: read_paused(record)?.max(read_paused(&record.parent_record())?),
             metadata: read_metadata(record)?,
             warnings,
         })

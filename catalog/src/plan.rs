@@ -19,7 +19,7 @@ pub struct ClusterState<'a> {
     /// All products, including archived ones.
     pub products: &'a [Product],
     /// The number of shards, which limits the number of products.
-    pub shards: NonZeroU16,
+    pub shard_count: NonZeroU16,
     /// A function that returns the payment provider's limits for a supported currency. The field is `None` if
     /// no provider is configured.
     pub charge_limits: Option<fn(&str) -> Option<ChargeLimits>>,
@@ -79,8 +79,8 @@ struct Planner<'a> {
     options: &'a ParseOptions,
     /// The current time as an RFC 3339 string in UTC, so comparing strings compares times.
     now: String,
-    by_id: HashMap<&'a str, &'a Product>,
-    by_sku: HashMap<Cow<'a, str>, Vec<&'a Product>>,
+    products_by_id: HashMap<&'a str, &'a Product>,
+    products_by_sku: HashMap<Cow<'a, str>, Vec<&'a Product>>,
     /// For each product group (the part of an id before the first dot), whether any of its products is on
     /// sale.
     is_group_on_sale: HashMap<&'a str, bool>,
@@ -90,20 +90,20 @@ struct Planner<'a> {
 
 impl<'a> Planner<'a> {
     fn new(cluster: ClusterState<'a>, options: &'a ParseOptions, now: String) -> Planner<'a> {
-        let by_id = cluster.products.iter().map(|product| (product.id.as_str(), product)).collect();
+        let products_by_id = cluster.products.iter().map(|product| (product.id.as_str(), product)).collect();
         let mut planner = Planner {
             cluster,
             options,
             now,
-            by_id,
-            by_sku: HashMap::new(),
+            products_by_id,
+            products_by_sku: HashMap::new(),
             is_group_on_sale: HashMap::new(),
             shard_sizes: HashMap::new(),
         };
         for product in cluster.products {
             planner.add_to_shard(&product.id);
             if let Some(sku) = &product.sku {
-                planner.by_sku.entry(text::to_nfc(sku)).or_default().push(product);
+                planner.products_by_sku.entry(text::to_nfc(sku)).or_default().push(product);
             }
             *planner.is_group_on_sale.entry(id::group_of(&product.id)).or_default() |=
                 matches!(product.status.as_str(), "open" | "sold_out");
@@ -114,7 +114,7 @@ impl<'a> Planner<'a> {
     /// Adds one to the product count of the shard that owns `id`, and returns the new count.
     fn add_to_shard(&mut self, id: &str) -> usize {
         let Ok(id) = id.parse::<engine::ProductId>() else { return 0 };
-        let count = self.shard_sizes.entry(id.shard(self.cluster.shards.get())).or_default();
+        let count = self.shard_sizes.entry(id.shard(self.cluster.shard_count.get())).or_default();
         *count += 1;
         *count
     }
@@ -122,9 +122,12 @@ impl<'a> Planner<'a> {
     /// Finds the existing product that a row refers to. Tries the row's `id` column, then its SKU, and then
     /// the id that was generated for the row.
     fn find_existing(&self, parsed: &ParsedProduct) -> Result<Option<&'a Product>, FieldError> {
-        let by_id = self.by_id.get(parsed.id.as_str()).copied();
-        let by_sku =
-            parsed.sku.as_deref().and_then(|sku| self.by_sku.get(sku)).map_or(&[][..], Vec::as_slice);
+        let by_id = self.products_by_id.get(parsed.id.as_str()).copied();
+        let by_sku = parsed
+            .sku
+            .as_deref()
+            .and_then(|sku| self.products_by_sku.get(sku))
+            .map_or(&[][..], Vec::as_slice);
         let unarchived: Vec<_> =
             by_sku.iter().copied().filter(|product| product.status != "archived").collect();
         match unarchived[..] {
@@ -169,20 +172,22 @@ impl<'a> Planner<'a> {
     }
 
     fn plan_create(&mut self, parsed: &mut ParsedProduct) -> Result<ImportAction, FieldError> {
-        let missing =
+        let missing_field_error =
             |field, remedy| (field, format!("missing, and a new product needs it; fill it in{remedy}"));
         if parsed.fields.get("name").is_none() {
-            return Err(missing("name", ", or check the SKU if the product should exist"));
+            return Err(missing_field_error("name", ", or check the SKU if the product should exist"));
         }
         let mut product = self.build_body(parsed, None)?;
-        product.get("price").ok_or_else(|| missing("price", ""))?;
-        let stock =
-            parsed.stock.or(self.options.stock).ok_or_else(|| missing("stock", " or pass --stock"))?;
+        product.get("price").ok_or_else(|| missing_field_error("price", ""))?;
+        let stock = parsed
+            .stock
+            .or(self.options.stock)
+            .ok_or_else(|| missing_field_error("stock", " or pass --stock"))?;
         product["stock"] = parsed_product::check_range(stock, 0..=limits::STOCK_MAX)
             .map_err(|error| ("stock", error))?
             .into();
         if product.get("payment").is_none() {
-            product["payment"] = self.options.payment.as_deref().unwrap_or("provider").into();
+            product["payment"] = self.options.payment_mode.as_deref().unwrap_or("provider").into();
         }
         if let Some(time) = self.options.opens_at.filter(|_| product["opens_at"].is_null()) {
             product["opens_at"] =
@@ -191,14 +196,14 @@ impl<'a> Planner<'a> {
         if parsed.paused == Some(true) {
             product["paused"] = true.into();
             parsed.warnings.push("created paused because the file marks it as unpublished");
-        } else if self.is_open(&product)
+        } else if self.is_within_schedule(&product)
             && self.is_group_on_sale.get(id::group_of(&parsed.id)) == Some(&false)
         {
             product["paused"] = true.into();
             parsed.warnings.push(
                 "created paused because no other variant of its group is on sale; schedule and resume it",
             );
-        } else if self.is_open(&product) {
+        } else if self.is_within_schedule(&product) {
             parsed
                 .warnings
                 .push("on sale immediately, because neither the file nor --opens-at gives a later time");
@@ -243,7 +248,7 @@ impl<'a> Planner<'a> {
         });
         let mut new = old.clone();
         changes.iter().for_each(|change| new[&change.field] = change.to.clone());
-        let adjustment = self.stock_adjustment(parsed, product, &mut changes)?;
+        let adjustment = self.plan_stock_adjustment(parsed, product, &mut changes)?;
         if changes.is_empty() {
             return Ok(ImportAction::Unchanged);
         }
@@ -259,7 +264,7 @@ impl<'a> Planner<'a> {
         }
         if let Some(field) = ["opens_at", "closes_at"].into_iter().find(|&field| old[field] != new[field]) {
             // An outdated file must not start a sale, which cannot be undone.
-            if self.is_open(&new) && !self.is_open(&old) {
+            if self.is_within_schedule(&new) && !self.is_within_schedule(&old) {
                 let message =
                     "this would open the sale immediately; if that is intended, use `product schedule`"
                         .to_owned();
@@ -271,7 +276,7 @@ impl<'a> Planner<'a> {
     }
 
     fn warn_about_unused_options(&self, parsed: &mut ParsedProduct, body: &Value, product: &Product) {
-        let ParseOptions { opens_at, payment, .. } = self.options;
+        let ParseOptions { opens_at, payment_mode, .. } = self.options;
         if body.get("opens_at").is_none()
             && opens_at.is_some_and(|time| parsed_product::format_api_time(time).ok() != product.opens_at)
         {
@@ -279,7 +284,8 @@ impl<'a> Planner<'a> {
                 .warnings
                 .push("--opens-at applies only to new products; use `product schedule` for existing ones");
         }
-        if body.get("payment").is_none() && payment.as_ref().is_some_and(|mode| *mode != product.payment) {
+        if body.get("payment").is_none() && payment_mode.as_ref().is_some_and(|mode| *mode != product.payment)
+        {
             parsed
                 .warnings
                 .push("--payment applies only to new products; add a payment column to change existing ones");
@@ -308,10 +314,10 @@ impl<'a> Planner<'a> {
     fn resolve_price(
         &self,
         parsed: &ParsedProduct,
-        current: Option<&String>,
+        current_currency: Option<&String>,
     ) -> Result<Option<Price>, FieldError> {
         let Some(price) = &parsed.price_text else {
-            return match (&parsed.currency, current) {
+            return match (&parsed.currency, current_currency) {
                 (Some(new), Some(old)) if new != old => {
                     Err(("price", "missing; a new currency needs a new price".to_owned()))
                 }
@@ -322,12 +328,14 @@ impl<'a> Planner<'a> {
             .currency
             .as_ref()
             .or(self.options.currency.as_ref())
-            .or(current)
+            .or(current_currency)
             .cloned()
             .or_else(|| price.currency());
         let currency = currency
             .ok_or_else(|| ("currency", "missing; pass --currency or add a currency column".to_owned()))?;
-        if let Some(current) = current.filter(|&current| parsed.currency.is_none() && *current != currency) {
+        if let Some(current) =
+            current_currency.filter(|&current| parsed.currency.is_none() && *current != currency)
+        {
             let current = current.to_ascii_uppercase();
             let message = format!(
                 "the product is priced in {current}; correct --currency, or add a currency column to change it"
@@ -342,7 +350,7 @@ impl<'a> Planner<'a> {
 
     /// Returns the body of the stock adjustment request, or `None` if the stock stays unchanged. Also appends
     /// the old and new stock total to `changes`.
-    fn stock_adjustment(
+    fn plan_stock_adjustment(
         &self,
         parsed: &mut ParsedProduct,
         product: &Product,
@@ -392,7 +400,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Whether the current time is within a product's schedule.
-    fn is_open(&self, product: &Value) -> bool {
+    fn is_within_schedule(&self, product: &Value) -> bool {
         let now = self.now.as_str();
         product["opens_at"].as_str().is_none_or(|time| time <= now)
             && product["closes_at"].as_str().is_none_or(|time| time > now)
@@ -405,18 +413,22 @@ impl<'a> Planner<'a> {
         {
             return Err(("closes_at", format!("must be after the opening time, {opens}")));
         }
-        let (lanes, shards) = (product["lanes"].as_u64().unwrap_or(1), self.cluster.shards.get());
-        if lanes > u64::from(shards) {
-            return Err(("lanes", format!("must be at most {shards}, the cluster's number of shards")));
+        let (lane_count, shard_count) =
+            (product["lanes"].as_u64().unwrap_or(1), self.cluster.shard_count.get());
+        if lane_count > u64::from(shard_count) {
+            return Err(("lanes", format!("must be at most {shard_count}, the cluster's number of shards")));
         }
-        if lanes > 1 && (product["waitlist"] == true || !product["max_per_buyer_in_group"].is_null()) {
+        if lane_count > 1 && (product["waitlist"] == true || !product["max_per_buyer_in_group"].is_null()) {
             let message = "a product with lanes cannot have a waitlist or a group limit; remove one of them";
             return Err(("lanes", message.to_owned()));
         }
-        let hold_max = limits::HOLD_DURATION_MAX.0 / 1_000;
+        let hold_seconds_max = limits::HOLD_DURATION_MAX.0 / 1_000;
         for field in ["hold_seconds", "offer_seconds"] {
-            if product["payment"] != "external" && product[field].as_u64() > Some(hold_max) {
-                return Err((field, format!("must be at most {hold_max} unless the payment is external")));
+            if product["payment"] != "external" && product[field].as_u64() > Some(hold_seconds_max) {
+                return Err((
+                    field,
+                    format!("must be at most {hold_seconds_max} unless the payment is external"),
+                ));
             }
         }
         if product["payment"] != "provider" {

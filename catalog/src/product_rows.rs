@@ -13,7 +13,7 @@ use crate::row::{CellKind, Sheet};
 use crate::{Error, ImportReport, Layout, ParseOptions, RowError, SizeLimits, id, money, time};
 
 /// Returns the valid products, and records the invalid rows in `report`.
-pub(crate) fn read(
+pub(crate) fn read_products(
     sheet: &Sheet,
     options: &ParseOptions,
     now: Timestamp,
@@ -26,14 +26,14 @@ pub(crate) fn read(
         .iter()
         .filter_map(|row| columns.cell(row, "price"))
         .filter(|cell| cell.kind == CellKind::Text);
-    let separator = options.decimal_separator.map_or_else(
+    let decimal_separator = options.decimal_separator.map_or_else(
         || number::infer_separator(prices.map(|cell| money::split_number_and_symbols(&cell.text).0)),
         DecimalSeparator::Fixed,
     );
     let mut records: Vec<_> = sheet
         .rows
         .iter()
-        .map(|row| ProductRecord { row, options, layout, article_row: None, columns, separator })
+        .map(|row| ProductRecord { row, options, layout, parent_row: None, columns, decimal_separator })
         .collect();
     link_articles(&mut records);
     check_inherited_size(&records, options.limits)?;
@@ -49,7 +49,7 @@ pub(crate) fn read(
     let mut products = Vec::new();
     for record in &records {
         let row = record.row.number;
-        let article = record.article_record().row;
+        let article = record.parent_record().row;
         let article_error = || {
             article
                 .parse_error
@@ -82,7 +82,7 @@ pub(crate) fn read(
 /// Fails if the variants would inherit too much text. Every variant gets a copy of its article's cells, so a
 /// small file could otherwise use a lot of memory.
 fn check_inherited_size(records: &[ProductRecord<'_>], limits: SizeLimits) -> Result<(), Error> {
-    let mut cells = records.iter().filter_map(|record| record.article_row).flat_map(|row| &row.cells);
+    let mut cells = records.iter().filter_map(|record| record.parent_row).flat_map(|row| &row.cells);
     cells
         .try_fold(limits.expanded_bytes, |budget, cell| budget.checked_sub(cell.text.len()))
         .map(drop)
@@ -101,7 +101,7 @@ fn link_articles(records: &mut [ProductRecord<'_>]) {
             // A row without a name is another variant of the article above it.
             Layout::Vendure => {
                 last_named_row = if is_named { Some(record.row) } else { last_named_row };
-                record.article_row = last_named_row;
+                record.parent_row = last_named_row;
                 continue;
             }
             _ => continue,
@@ -111,7 +111,7 @@ fn link_articles(records: &mut [ProductRecord<'_>]) {
         }
     }
     for record in records {
-        record.article_row = record.article_row.or_else(|| articles.get(record.text("group")?).copied());
+        record.parent_row = record.parent_row.or_else(|| articles.get(record.text("group")?).copied());
     }
 }
 
@@ -153,8 +153,8 @@ fn read_plain(record: &ProductRecord<'_>) -> Result<ParsedProduct, FieldError> {
             return Err(("group", message));
         }
         (Some(id), ..) => id.to_owned(),
-        (None, Some(group), Some(sku)) => id::derive(group, &[sku]),
-        (None, None, Some(sku)) => id::derive(sku, &[]),
+        (None, Some(group), Some(sku)) => id::derive_product_id(group, &[sku]),
+        (None, None, Some(sku)) => id::derive_product_id(sku, &[]),
         (None, _, None) => return Err(missing_identifier_error("sku")),
     };
     ParsedProduct::read(record, id, &[])
@@ -174,7 +174,7 @@ fn read_shopify(record: &ProductRecord<'_>) -> Result<Option<ParsedProduct>, Fie
     }
     let sku = record.text("sku").filter(|_| options.is_empty());
     options.retain(|option| !option.eq_ignore_ascii_case("Default Title"));
-    let id = id::derive(handle, if sku.is_some() { sku.as_slice() } else { &options });
+    let id = id::derive_product_id(handle, if sku.is_some() { sku.as_slice() } else { &options });
     let mut product = ParsedProduct::read(record, id, &options)?;
     if product.stock.is_some()
         && record.columns.headers.contains_key("tracker")
@@ -187,13 +187,13 @@ fn read_shopify(record: &ProductRecord<'_>) -> Result<Option<ParsedProduct>, Fie
 
 fn read_vendure(record: &ProductRecord<'_>) -> Result<ParsedProduct, FieldError> {
     let article = record
-        .article_record()
+        .parent_record()
         .text("group")
         .or(record.text("name"))
         .ok_or_else(|| missing_identifier_error("name"))?;
     let options: Vec<_> =
         record.text("options").into_iter().flat_map(|values| values.split('|')).map(str::trim).collect();
-    ParsedProduct::read(record, id::derive(article, &options), &options)
+    ParsedProduct::read(record, id::derive_product_id(article, &options), &options)
 }
 
 fn has_type(record: &ProductRecord<'_>, product_type: &str) -> bool {
@@ -217,11 +217,11 @@ fn read_woocommerce(record: &ProductRecord<'_>, now: Timestamp) -> Result<Parsed
         woocommerce_keys(record).into_iter().flatten().next().ok_or_else(|| missing_identifier_error("sku"))
     };
     let id = match record.text("group") {
-        Some(_) if record.article_row.is_some() => {
-            id::derive(&key(&record.article_record())?, &[&key(record)?])
+        Some(_) if record.parent_row.is_some() => {
+            id::derive_product_id(&key(&record.parent_record())?, &[&key(record)?])
         }
-        Some(parent) => id::derive(parent, &[&key(record)?]),
-        None => id::derive(&key(record)?, &[]),
+        Some(parent) => id::derive_product_id(parent, &[&key(record)?]),
+        None => id::derive_product_id(&key(record)?, &[]),
     };
     // "parent" means that the variations share their parent's stock. Reject the row, because giving each
     // variation the default quantity from `--stock` could oversell that stock.

@@ -127,19 +127,19 @@ pub(crate) struct ProductRecord<'a> {
     pub(crate) options: &'a ParseOptions,
     pub(crate) layout: Layout,
     /// The row of the parent product, if this row is a variant (such as one size of a shoe).
-    pub(crate) article_row: Option<&'a Row>,
+    pub(crate) parent_row: Option<&'a Row>,
     pub(crate) columns: &'a ColumnMap<'a>,
-    pub(crate) separator: DecimalSeparator,
+    pub(crate) decimal_separator: DecimalSeparator,
 }
 
 impl<'a> ProductRecord<'a> {
     /// Returns the record of the parent product, or this record if it has no parent.
-    pub(crate) fn article_record(&self) -> ProductRecord<'a> {
-        ProductRecord { row: self.article_row.unwrap_or(self.row), ..*self }
+    pub(crate) fn parent_record(&self) -> ProductRecord<'a> {
+        ProductRecord { row: self.parent_row.unwrap_or(self.row), ..*self }
     }
 
     fn source_row(&self, field: &str) -> &'a Row {
-        self.article_row
+        self.parent_row
             .filter(|_| INHERITED_FIELDS.contains(&field) && self.columns.text(self.row, field).is_none())
             .unwrap_or(self.row)
     }
@@ -160,11 +160,11 @@ impl<'a> ProductRecord<'a> {
         self.text(field).map(parse).transpose().map_err(|error| (field, error.to_string()))
     }
 
-    pub(crate) fn separator(&self, field: &str) -> DecimalSeparator {
+    pub(crate) fn decimal_separator(&self, field: &str) -> DecimalSeparator {
         if self.cell_kind(field) == Some(CellKind::Number) {
             DecimalSeparator::Fixed('.')
         } else {
-            self.separator
+            self.decimal_separator
         }
     }
 

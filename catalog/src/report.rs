@@ -14,7 +14,7 @@ use crate::{Layout, SizeLimits};
 pub enum Error {
     #[error(
         "the file exceeds a limit ({} MiB, {} MiB when expanded, {} rows, {} filled cells); split it",
-        .0.file_bytes >> 20, .0.expanded_bytes >> 20, .0.rows, .0.cells
+        .0.file_bytes >> 20, .0.expanded_bytes >> 20, .0.row_count, .0.cell_count
     )]
     TooLarge(SizeLimits),
     #[error(

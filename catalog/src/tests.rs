@@ -34,7 +34,7 @@ fn try_plan_import(
     let catalog = Catalog::parse(file.as_ref(), options, "2030-06-15T12:00:00Z".parse().expect("a time"))?;
     Ok(json!(catalog.plan(ClusterState {
         products,
-        shards: NonZeroU16::MIN,
+        shard_count: NonZeroU16::MIN,
         charge_limits: Some(charge_limits)
     })))
 }

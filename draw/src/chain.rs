@@ -44,19 +44,19 @@ pub struct BeaconChain {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BeaconError {
     #[error("not a drand chain description: {0}")]
-    Info(FormatError),
+    InvalidChainInfo(FormatError),
     #[error("not a drand round: {0}")]
-    Round(FormatError),
+    InvalidRound(FormatError),
     #[error("the chain's scheme is not {SCHEME}, the only supported one")]
-    Scheme,
+    UnsupportedScheme,
     #[error("the chain's hash does not match its key, genesis time and period; fetch its description again")]
-    Hash,
+    HashMismatch,
     #[error("the chain's public key is not a valid BLS12-381 key in G2")]
-    PublicKey,
+    InvalidPublicKey,
     #[error("the chain's period must be at least 1 second")]
-    Period,
+    ZeroPeriod,
     #[error("the signature is not the beacon's signature of round {round}")]
-    Signature { round: u64 },
+    InvalidSignature { round: u64 },
 }
 
 impl BeaconChain {
@@ -78,14 +78,14 @@ impl BeaconChain {
         genesis_seconds: u64,
         period_seconds: u32,
     ) -> Result<BeaconChain, BeaconError> {
-        PublicKey::key_validate(&public_key).map_err(|_| BeaconError::PublicKey)?;
+        PublicKey::key_validate(&public_key).map_err(|_| BeaconError::InvalidPublicKey)?;
         if period_seconds == 0 {
-            return Err(BeaconError::Period);
+            return Err(BeaconError::ZeroPeriod);
         }
         let (chain, quicknet) =
             (BeaconChain { hash, public_key, genesis_seconds, period_seconds }, BeaconChain::quicknet());
         if chain.hash == quicknet.hash && chain != quicknet {
-            return Err(BeaconError::Hash);
+            return Err(BeaconError::HashMismatch);
         }
         Ok(chain)
     }
@@ -94,13 +94,13 @@ impl BeaconChain {
     pub fn from_info_json(json: &[u8]) -> Result<BeaconChain, BeaconError> {
         // Other schemes have keys of other lengths, so check the scheme first: its error is the more useful
         // one.
-        let scheme: ChainInfoScheme = from_json(json).map_err(BeaconError::Info)?;
+        let scheme: ChainInfoScheme = from_json(json).map_err(BeaconError::InvalidChainInfo)?;
         if scheme.name != SCHEME {
-            return Err(BeaconError::Scheme);
+            return Err(BeaconError::UnsupportedScheme);
         }
-        let info: ChainInfo = from_json(json).map_err(BeaconError::Info)?;
+        let info: ChainInfo = from_json(json).map_err(BeaconError::InvalidChainInfo)?;
         if info.hash.0 != info.computed_hash() {
-            return Err(BeaconError::Hash);
+            return Err(BeaconError::HashMismatch);
         }
         BeaconChain::new(info.hash.0, info.public_key.0, info.genesis_time, info.period)
     }
@@ -122,10 +122,14 @@ impl BeaconChain {
     /// its canonical encoding, so the relay or operator that supplies the signature cannot influence the
     /// draw.
     pub fn verify(&self, round: u64, signature: &Signature) -> Result<(), BeaconError> {
-        let key = PublicKey::key_validate(&self.public_key).map_err(|_| BeaconError::PublicKey)?;
+        let key = PublicKey::key_validate(&self.public_key).map_err(|_| BeaconError::InvalidPublicKey)?;
         let result = blst::min_sig::Signature::sig_validate(signature, true)
             .map(|point| point.verify(false, &round_message(round), DOMAIN_SEPARATION_TAG, &[], &key, false));
-        if result == Ok(BLST_ERROR::BLST_SUCCESS) { Ok(()) } else { Err(BeaconError::Signature { round }) }
+        if result == Ok(BLST_ERROR::BLST_SUCCESS) {
+            Ok(())
+        } else {
+            Err(BeaconError::InvalidSignature { round })
+        }
     }
 
     /// Returns the path of `round` on an HTTP relay, with a leading slash.
@@ -159,7 +163,7 @@ impl SignedRound {
             round: u64,
             signature: Hex<48>,
         }
-        let document: RoundDocument = from_json(json).map_err(BeaconError::Round)?;
+        let document: RoundDocument = from_json(json).map_err(BeaconError::InvalidRound)?;
         Ok(SignedRound { round: document.round, signature: document.signature.0 })
     }
 

@@ -15,25 +15,29 @@ use engine::{
     Command, CommandSuccess, DurationMillis, EventPayload, Outcome, PaymentMode, Proposal, UnixMillis,
 };
 use harness::fixture::{order_id, parse_text, reservation_id, splitmix64, usd};
-use harness::queue::{GROUP, PRODUCT, buyer_id, join_command, queue_settings, set_mode_command};
+use harness::waiting_lists::{
+    GROUP_ID, PRODUCT_ID, buyer_id, join_command, queue_settings, set_sale_mode_command,
+};
 use harness::{Options, Reporter, ShardFixture};
 
-const SLOTS: u32 = 500;
+const ADMISSION_SLOT_COUNT: u32 = 500;
 /// The admission rate counts as steady after this many multiples of the queue's `admission_duration`.
 const WARM_UP_PERIODS: u64 = 2;
 const SAMPLE_INTERVAL: DurationMillis = DurationMillis::from_secs(7);
 
 fn main() {
     let options = Options::from_args();
-    let report = Reporter::new("abandonment", options);
+    let reporter = Reporter::new("abandonment", options);
     let units = if options.quick { 2_000 } else { 10_000 };
     // The slots allow about 125 admissions per minute, so only the limit of 100 per minute reduces the
     // throughput.
     for (case, rate) in
         [("no rate limit", None), ("300 per minute", Some(300)), ("100 per minute", Some(100))]
     {
-        let mut simulation =
-            QueueSimulation::new(units, QueueSettings { admit_per_minute: rate, ..queue_settings(SLOTS) });
+        let mut simulation = QueueSimulation::new(
+            units,
+            QueueSettings { admit_per_minute: rate, ..queue_settings(ADMISSION_SLOT_COUNT) },
+        );
         while simulation.units_sold() < units && simulation.step() {}
         let steady_from =
             simulation.opened_at.after(DurationMillis(WARM_UP_PERIODS * simulation.admission_duration.0));
@@ -48,12 +52,12 @@ fn main() {
             (
                 "front_error_percent",
                 simulation.median_error(|estimate| {
-                    estimate.sampled_at >= steady_from && estimate.buyers_ahead < SLOTS
+                    estimate.sampled_at >= steady_from && estimate.buyers_ahead < ADMISSION_SLOT_COUNT
                 }),
             ),
             ("warm_up_error_percent", simulation.median_error(|estimate| estimate.sampled_at < steady_from)),
         ];
-        report.print_figures(case, &figures);
+        reporter.print_figures(case, &figures);
     }
 }
 
@@ -94,8 +98,8 @@ impl QueueSimulation {
         let (buyer_count, admission_duration, opened_at) =
             (5 * units, settings.admission_duration, fixture.now);
         let joins =
-            (0..buyer_count).map(|number| join_command(number, JoinRequest::Queue(parse_text(GROUP))));
-        fixture.execute([set_mode_command(SaleMode::Queue(settings))].into_iter().chain(joins));
+            (0..buyer_count).map(|number| join_command(number, JoinRequest::Queue(parse_text(GROUP_ID))));
+        fixture.execute([set_sale_mode_command(SaleMode::Queue(settings))].into_iter().chain(joins));
         let mut simulation = QueueSimulation {
             fixture,
             buyer_count,
@@ -112,11 +116,11 @@ impl QueueSimulation {
     }
 
     fn units_sold(&self) -> u64 {
-        self.fixture.shard.product(&parse_text(PRODUCT)).map_or(0, |view| view.stock.sold)
+        self.fixture.shard.product(&parse_text(PRODUCT_ID)).map_or(0, |view| view.stock.sold)
     }
 
     fn queue_entry(&self, number: u64) -> Option<EntryView> {
-        self.fixture.shard.buyer_entry(&WaitingListName::Queue(parse_text(GROUP)), &buyer_id(number)).ok()
+        self.fixture.shard.buyer_entry(&WaitingListName::Queue(parse_text(GROUP_ID)), &buyer_id(number)).ok()
     }
 
     /// Advances the simulated clock to the next action or shard deadline, and applies one command batch.
@@ -153,7 +157,7 @@ impl QueueSimulation {
                     return None;
                 };
                 Some(Command::Reserve(Reserve {
-                    product: parse_text(PRODUCT),
+                    product: parse_text(PRODUCT_ID),
                     buyer: buyer_id(number),
                     ..reserve
                 }))

@@ -14,8 +14,8 @@ use engine::waiting_lists::{
 };
 use engine::{AdjustmentId, Command, DurationMillis, PaymentMode, ProductDetails, Query, Refusal, limits};
 use harness::fixture::{parse_text, splitmix64};
-use harness::queue::{
-    GROUP, PRODUCT, buyer_id, join_command, queue_settings, set_mode_command, waiting_list_command,
+use harness::waiting_lists::{
+    GROUP_ID, PRODUCT_ID, buyer_id, join_command, queue_settings, set_sale_mode_command, waiting_list_command,
 };
 use harness::{
     BATCH_SIZE, BuyerMix, DAY, Options, ROUNDS, Reporter, SHARD, ShardFixture, Timing, resident_bytes,
@@ -27,58 +27,65 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() {
     let options = Options::from_args();
-    let report = Reporter::new("access", options);
-    let buyers = options.scaled(1_000_000);
+    let reporter = Reporter::new("access", options);
+    let buyer_count = options.scaled(1_000_000);
     // The resident size is only meaningful before any memory has been freed, so this comes first.
-    let queue = measure_shuffle(&report, buyers);
-    compare_polls(&report, &queue, buyers);
-    compare_joins(&report, queue, buyers);
-    measure_draw(&report, buyers);
-    measure_restock(&report, buyers);
+    let queue = measure_shuffle(&reporter, buyer_count);
+    compare_poll_with_refusal(&reporter, &queue, buyer_count);
+    compare_join_with_reservation(&reporter, queue, buyer_count);
+    measure_draw(&reporter, buyer_count);
+    measure_restock(&reporter, buyer_count);
 }
 
-fn measure_shuffle(report: &Reporter, buyers: u64) -> ShardFixture {
+fn measure_shuffle(reporter: &Reporter, buyer_count: u64) -> ShardFixture {
     let mut fixture = ShardFixture::new(DAY).with_latest_state_machine();
     let opening = fixture.now.after(DAY);
-    fixture.execute([set_mode_command(SaleMode::Queue(QueueSettings {
+    fixture.execute([set_sale_mode_command(SaleMode::Queue(QueueSettings {
         opens_at: Some(opening),
         ..queue_settings(1)
     }))]);
     // The first batch includes the shard's fixed overhead.
-    join_all(&mut fixture, 0..BATCH_SIZE, &JoinRequest::Queue(parse_text(GROUP)));
+    join_all(&mut fixture, 0..BATCH_SIZE, &JoinRequest::Queue(parse_text(GROUP_ID)));
     let before = resident_bytes();
     let report_bytes = |case| {
-        report.print_figures(case, &[("bytes", (resident_bytes() - before) / (buyers - BATCH_SIZE) as f64)])
+        reporter.print_figures(
+            case,
+            &[("bytes", (resident_bytes() - before) / (buyer_count - BATCH_SIZE) as f64)],
+        )
     };
-    join_all(&mut fixture, BATCH_SIZE..buyers, &JoinRequest::Queue(parse_text(GROUP)));
+    join_all(&mut fixture, BATCH_SIZE..buyer_count, &JoinRequest::Queue(parse_text(GROUP_ID)));
     report_bytes("a waiting buyer, resident");
     fixture.now = opening;
     let first =
         fixture.execute([waiting_list_command(WaitingListCommand::Shuffle { queue: 0, seed: [7; 16] })]);
-    report_job(report, &format!("shuffle {buyers}"), &finish_job(&mut fixture, first));
+    report_job(reporter, &format!("shuffle {buyer_count}"), &finish_job(&mut fixture, first));
     report_bytes("a waiting buyer after the shuffle, resident");
     fixture
 }
 
 /// Compares the time of two reads: looking up a random buyer's place in the queue, and refusing a reservation
 /// request for a sold-out product.
-fn compare_polls(report: &Reporter, queue: &ShardFixture, buyers: u64) {
-    let mut sold_out = ShardFixture::with_terms(buyers / 8, DAY, PaymentMode::External);
-    sold_out.fill_with_holds(buyers / 8 * 8, false);
+fn compare_poll_with_refusal(reporter: &Reporter, queue: &ShardFixture, buyer_count: u64) {
+    let mut sold_out = ShardFixture::with_terms(buyer_count / 8, DAY, PaymentMode::External);
+    sold_out.fill_with_holds(buyer_count / 8 * 8, false);
     let mut numbers = 0..;
-    compare_operations(report, ["poll", "refusal"], buyers / 10 / BATCH_SIZE, || {
+    compare_operations(reporter, ["poll", "refusal"], buyer_count / 10 / BATCH_SIZE, || {
         let poll = |number| {
-            Query::Entry(WaitingListName::Queue(parse_text(GROUP)), buyer_id(splitmix64(number) % buyers))
+            Query::Entry(
+                WaitingListName::Queue(parse_text(GROUP_ID)),
+                buyer_id(splitmix64(number) % buyer_count),
+            )
         };
         let polls: Vec<Query> =
             numbers.by_ref().take(BATCH_SIZE.try_into().expect("a batch is small")).map(poll).collect();
         let (poll_timing, all_found) =
             Timing::measure(|| polls.iter().all(|poll| queue.shard.query(poll).is_ok()));
-        let batch = sold_out.next_reserve_batch(BATCH_SIZE, BuyerMix::Existing(buyers), false);
+        let batch = sold_out.next_reserve_batch(BATCH_SIZE, BuyerMix::Existing(buyer_count), false);
         let mut attempts =
             batch.proposals.iter().filter_map(|proposal| proposal.command.reservation_attempt());
-        let is_refused =
-            |attempt| matches!(sold_out.shard.check_attempt(attempt, false), Err(Refusal::SoldOut { .. }));
+        let is_refused = |attempt| {
+            matches!(sold_out.shard.check_reservation_attempt(attempt, false), Err(Refusal::SoldOut { .. }))
+        };
         let (refusal_timing, all_refused) = Timing::measure(|| attempts.all(is_refused));
         assert!(all_found && all_refused);
         [poll_timing, refusal_timing]
@@ -87,44 +94,48 @@ fn compare_polls(report: &Reporter, queue: &ShardFixture, buyers: u64) {
 
 /// Compares joining a queue with reserving a unit. A reservation request has an idempotency key, which a join
 /// does not need.
-fn compare_joins(report: &Reporter, mut queue: ShardFixture, buyers: u64) {
-    let mut holds = ShardFixture::new(DAY);
-    holds.fill_with_holds(buyers, true);
-    let mut next = buyers;
-    compare_operations(report, ["join", "hold"], (buyers / 50 / BATCH_SIZE).max(1), || {
-        next += BATCH_SIZE;
+fn compare_join_with_reservation(reporter: &Reporter, mut queue: ShardFixture, buyer_count: u64) {
+    let mut reservation_fixture = ShardFixture::new(DAY);
+    reservation_fixture.fill_with_holds(buyer_count, true);
+    let mut next_buyer = buyer_count;
+    compare_operations(reporter, ["join", "hold"], (buyer_count / 50 / BATCH_SIZE).max(1), || {
+        next_buyer += BATCH_SIZE;
         [
-            join_all(&mut queue, next - BATCH_SIZE..next, &JoinRequest::Queue(parse_text(GROUP))),
-            holds.reserve(BATCH_SIZE, BuyerMix::New, true),
+            join_all(
+                &mut queue,
+                next_buyer - BATCH_SIZE..next_buyer,
+                &JoinRequest::Queue(parse_text(GROUP_ID)),
+            ),
+            reservation_fixture.reserve(BATCH_SIZE, BuyerMix::New, true),
         ]
     });
 }
 
 /// Reports the median time per item of two operations, and their ratio. `measure` times one batch of each.
 fn compare_operations(
-    report: &Reporter,
+    reporter: &Reporter,
     names: [&str; 2],
-    batches: u64,
+    batch_count: u64,
     mut measure: impl FnMut() -> [Timing; 2],
 ) {
     let add = |sums: [Timing; 2], next: [Timing; 2]| [sums[0] + next[0], sums[1] + next[1]];
-    let rounds = [(); ROUNDS].map(|()| (0..batches).map(|_| measure()).fold(Default::default(), add));
+    let rounds = [(); ROUNDS].map(|()| (0..batch_count).map(|_| measure()).fold(Default::default(), add));
     let [first, second] = [0, 1].map(|index| Timing::median(&rounds.map(|round| round[index])));
-    report.print_per_item(names[0], first, batches * BATCH_SIZE);
-    report.print_per_item(names[1], second, batches * BATCH_SIZE);
-    report.print_figures(
+    reporter.print_per_item(names[0], first, batch_count * BATCH_SIZE);
+    reporter.print_per_item(names[1], second, batch_count * BATCH_SIZE);
+    reporter.print_figures(
         &names.join(" against "),
         &[("ratio", first.cpu_nanos as f64 / second.cpu_nanos as f64)],
     );
 }
 
-fn measure_draw(report: &Reporter, buyers: u64) {
+fn measure_draw(reporter: &Reporter, buyer_count: u64) {
     let mut fixture =
-        ShardFixture::with_terms(buyers / 100, DAY, PaymentMode::External).with_latest_state_machine();
+        ShardFixture::with_terms(buyer_count / 100, DAY, PaymentMode::External).with_latest_state_machine();
     let closes_at = fixture.now.after(DAY);
     let beacon =
         BeaconRound { chain_hash: [1; 32], round: 1, due_at: closes_at.after(DurationMillis::from_secs(60)) };
-    fixture.execute([set_mode_command(SaleMode::Draw(DrawSettings {
+    fixture.execute([set_sale_mode_command(SaleMode::Draw(DrawSettings {
         opens_at: None,
         closes_at,
         beacon,
@@ -135,8 +146,8 @@ fn measure_draw(report: &Reporter, buyers: u64) {
     // one.
     join_all(
         &mut fixture,
-        0..buyers,
-        &JoinRequest::Draw { product: parse_text(PRODUCT), quantity: 1, ticket: [2; 32] },
+        0..buyer_count,
+        &JoinRequest::Draw { product: parse_text(PRODUCT_ID), quantity: 1, ticket: [2; 32] },
     );
     fixture.now = closes_at;
     fixture.execute([
@@ -144,7 +155,7 @@ fn measure_draw(report: &Reporter, buyers: u64) {
         waiting_list_command(WaitingListCommand::RevealDraw { draw: 0, signature: [4; 48] }),
     ]);
     let mut ranking: Vec<u32> =
-        (0..buyers.try_into().expect("a draw has at most two million entries")).collect();
+        (0..buyer_count.try_into().expect("a draw has at most two million entries")).collect();
     ranking.sort_by_key(|&number| splitmix64(number.into()));
     let parts = (0..)
         .step_by(limits::DRAW_ALLOCATION_ENTRIES_MAX)
@@ -156,17 +167,21 @@ fn measure_draw(report: &Reporter, buyers: u64) {
             entries: part.into(),
         })])
     };
-    report_job(report, &format!("allocate a draw of {buyers}"), &parts.map(allocate).collect::<Vec<_>>());
+    report_job(
+        reporter,
+        &format!("allocate a draw of {buyer_count}"),
+        &parts.map(allocate).collect::<Vec<_>>(),
+    );
 }
 
-fn measure_restock(report: &Reporter, buyers: u64) {
+fn measure_restock(reporter: &Reporter, buyer_count: u64) {
     let mut fixture = ShardFixture::with_terms(0, DAY, PaymentMode::External).with_latest_state_machine();
-    let (product, units) = (parse_text(PRODUCT), buyers / 10);
+    let (product, units) = (parse_text(PRODUCT_ID), buyer_count / 10);
     let terms = fixture.shard.product(&product).expect("the product exists").terms;
     let put = PutProduct { product: product.clone(), terms, if_revision: None };
     let details = ProductDetails { has_waitlist: true, ..ProductDetails::default() };
     fixture.execute([Command::SaveProduct(Box::new(SaveProduct { put, details, paused: None }))]);
-    join_all(&mut fixture, 0..buyers, &JoinRequest::Waitlist { product: product.clone(), quantity: 1 });
+    join_all(&mut fixture, 0..buyer_count, &JoinRequest::Waitlist { product: product.clone(), quantity: 1 });
     let (id, reason) = (AdjustmentId::new(SHARD, 0, 1), parse_text("a delivery"));
     let first = fixture.execute([Command::AdjustStock(AdjustStock {
         id,
@@ -174,12 +189,13 @@ fn measure_restock(report: &Reporter, buyers: u64) {
         delta: units.cast_signed(),
         reason,
     })]);
-    report_job(report, &format!("offer {units} units"), &finish_job(&mut fixture, first));
-    assert_eq!(fixture.shard.product(&parse_text(PRODUCT)).map(|view| view.stock.held), Some(units));
+    report_job(reporter, &format!("offer {units} units"), &finish_job(&mut fixture, first));
+    assert_eq!(fixture.shard.product(&parse_text(PRODUCT_ID)).map(|view| view.stock.held), Some(units));
 }
 
-fn join_all(fixture: &mut ShardFixture, buyers: Range<u64>, request: &JoinRequest) -> Timing {
-    let batch_starts = (buyers.start / BATCH_SIZE..buyers.end / BATCH_SIZE).map(|batch| batch * BATCH_SIZE);
+fn join_all(fixture: &mut ShardFixture, buyer_numbers: Range<u64>, request: &JoinRequest) -> Timing {
+    let batch_starts =
+        (buyer_numbers.start / BATCH_SIZE..buyer_numbers.end / BATCH_SIZE).map(|batch| batch * BATCH_SIZE);
     batch_starts
         .map(|first| {
             fixture.execute((first..first + BATCH_SIZE).map(|number| join_command(number, request.clone())))
@@ -200,7 +216,7 @@ fn finish_job(fixture: &mut ShardFixture, first: Timing) -> Vec<Timing> {
     batches
 }
 
-fn report_job(report: &Reporter, case: &str, batches: &[Timing]) {
+fn report_job(reporter: &Reporter, case: &str, batches: &[Timing]) {
     let millis = |timing: Timing| timing.cpu_nanos as f64 / 1e6;
     let figures = [
         ("batches", batches.len() as f64),
@@ -208,5 +224,5 @@ fn report_job(report: &Reporter, case: &str, batches: &[Timing]) {
         ("longest_ms_cpu", millis(batches.iter().copied().fold(Timing::default(), Timing::max))),
         ("total_ms_cpu", millis(batches.iter().copied().sum())),
     ];
-    report.print_figures(case, &figures);
+    reporter.print_figures(case, &figures);
 }

@@ -67,34 +67,34 @@ const NO_PAYMENT_COMMANDS: [CommandKind; 1] =
 
 fn main() {
     let options = Options::from_args();
-    let report = Reporter::new("commands", options);
+    let reporter = Reporter::new("commands", options);
     for with_keys in [false, true] {
-        measure(&report, options, PaymentMode::External, &EXTERNAL_PAYMENT_COMMANDS, with_keys);
-        measure(&report, options, PaymentMode::None, &NO_PAYMENT_COMMANDS, with_keys);
+        measure(&reporter, options, PaymentMode::External, &EXTERNAL_PAYMENT_COMMANDS, with_keys);
+        measure(&reporter, options, PaymentMode::None, &NO_PAYMENT_COMMANDS, with_keys);
     }
-    measure(&report, options, PaymentMode::Provider, &PROVIDER_PAYMENT_COMMANDS, false);
+    measure(&reporter, options, PaymentMode::Provider, &PROVIDER_PAYMENT_COMMANDS, false);
 }
 
 fn measure(
-    report: &Reporter,
+    reporter: &Reporter,
     options: Options,
-    payment: PaymentMode,
+    payment_mode: PaymentMode,
     kinds: &[CommandKind],
     with_keys: bool,
 ) {
-    let live_holds = options.scaled(100_000);
-    let mut fixture = ShardFixture::with_terms(engine::limits::STOCK_MAX / 2, DAY, payment);
-    fixture.fill_with_holds(live_holds, false);
+    let live_hold_count = options.scaled(100_000);
+    let mut fixture = ShardFixture::with_terms(engine::limits::STOCK_MAX / 2, DAY, payment_mode);
+    fixture.fill_with_holds(live_hold_count, false);
     let mut timings = kinds.iter().map(|_| Vec::new()).collect::<Vec<_>>();
     for round in 0..ROUNDS as u64 {
         for (index, (kind, samples)) in (0_u64..).zip(kinds.iter().zip(&mut timings)) {
             let key_salt = with_keys.then_some(index << 32);
-            samples.push(time_batch(&mut fixture, kind, live_holds + round * 2 * BATCH_SIZE, key_salt));
+            samples.push(time_batch(&mut fixture, kind, live_hold_count + round * 2 * BATCH_SIZE, key_salt));
         }
     }
     let key_label = if with_keys { "with keys" } else { "without keys" };
     for (kind, samples) in kinds.iter().zip(&timings) {
-        report.print_median_per_item(&format!("{}, {key_label}", kind.name), samples, BATCH_SIZE);
+        reporter.print_median_per_item(&format!("{}, {key_label}", kind.name), samples, BATCH_SIZE);
     }
 }
 

@@ -18,12 +18,12 @@ const HOLD_DURATION: DurationMillis = DurationMillis::from_secs(600);
 
 fn main() {
     let options = Options::from_args();
-    let report = Reporter::new("expiry", options);
-    let holds = options.scaled(1_000_000);
-    for instants in [1_000, 100] {
+    let reporter = Reporter::new("expiry", options);
+    let hold_count = options.scaled(1_000_000);
+    for instant_count in [1_000, 100] {
         let (mut expiry_times, mut purge_times, mut longest) = (Vec::new(), Vec::new(), Timing::default());
         for _ in 0..ROUNDS {
-            let mut fixture = filled_fixture(holds, instants);
+            let mut fixture = fixture_with_holds(hold_count, instant_count);
             let end = fixture.now.after(HOLD_DURATION);
             let (sum, slowest) = advance_time_in_slices(&mut fixture, end);
             assert_eq!(fixture.shard.next_deadline(), None, "all holds should have expired");
@@ -33,29 +33,29 @@ fn main() {
             purge_times.push(sum);
             longest = longest.max(slowest);
         }
-        report.print_median_per_item(
-            &format!("{holds} holds expire at {instants} instants"),
+        reporter.print_median_per_item(
+            &format!("{hold_count} holds expire at {instant_count} instants"),
             &expiry_times,
-            holds,
+            hold_count,
         );
-        report.print_median_per_item(
-            &format!("{holds} holds purged, {instants} instants"),
+        reporter.print_median_per_item(
+            &format!("{hold_count} holds purged, {instant_count} instants"),
             &purge_times,
-            holds,
+            hold_count,
         );
-        report.print_duration(&format!("longest slice of {instants} instants"), longest);
+        reporter.print_duration(&format!("longest slice of {instant_count} instants"), longest);
     }
 }
 
-/// Creates a shard with `holds` holds, each for a new buyer. The holds expire at `instants` distinct times,
+/// Creates a shard with `hold_count` holds, each for a new buyer. The holds expire at `instant_count` distinct times,
 /// one millisecond apart.
-fn filled_fixture(holds: u64, instants: u64) -> ShardFixture {
+fn fixture_with_holds(hold_count: u64, instant_count: u64) -> ShardFixture {
     let mut fixture = ShardFixture::new(HOLD_DURATION);
-    let per_instant = (holds / instants).max(1);
-    while fixture.next_reservation_number() < holds {
+    let per_instant = (hold_count / instant_count).max(1);
+    while fixture.next_reservation_number() < hold_count {
         fixture.now.0 += u64::from(fixture.next_reservation_number().is_multiple_of(per_instant));
         let batch = fixture.next_reserve_batch(
-            BATCH_SIZE.min(per_instant).min(holds - fixture.next_reservation_number()),
+            BATCH_SIZE.min(per_instant).min(hold_count - fixture.next_reservation_number()),
             BuyerMix::New,
             false,
         );

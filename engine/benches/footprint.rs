@@ -18,45 +18,47 @@ const SIZE_SAMPLES: u64 = 8;
 
 fn main() {
     let options = Options::from_args();
-    let report = Reporter::new("footprint", options);
-    let base = options.scaled(1_000_000);
-    report_resident(&report, base);
+    let reporter = Reporter::new("footprint", options);
+    let base_hold_count = options.scaled(1_000_000);
+    report_resident_bytes(&reporter, base_hold_count);
     let measure_sizes = |buyers, with_keys| {
-        sampled_sizes(base).map(|holds| bytes_per_hold(holds, buyers, with_keys)).collect::<Vec<_>>()
+        sampled_sizes(base_hold_count)
+            .map(|holds| bytes_per_hold(holds, buyers, with_keys))
+            .collect::<Vec<_>>()
     };
     let unkeyed_bytes = measure_sizes(BuyerMix::New, false);
-    report_min_max(&report, "a live hold of a new buyer", &unkeyed_bytes);
+    report_min_max(&reporter, "a live hold of a new buyer", &unkeyed_bytes);
     report_min_max(
-        &report,
+        &reporter,
         "a live hold of a known buyer",
-        &measure_sizes(BuyerMix::Existing(base / 10), false),
+        &measure_sizes(BuyerMix::Existing(base_hold_count / 10), false),
     );
     let keyed_bytes = measure_sizes(BuyerMix::New, true);
-    let records = keyed_bytes.iter().zip(&unkeyed_bytes).map(|(with, without)| with - without);
-    report_min_max(&report, "an idempotency record", &records.collect::<Vec<_>>());
+    let record_bytes = keyed_bytes.iter().zip(&unkeyed_bytes).map(|(with, without)| with - without);
+    report_min_max(&reporter, "an idempotency record", &record_bytes.collect::<Vec<_>>());
 }
 
-fn sampled_sizes(base: u64) -> impl Iterator<Item = u64> {
-    (0..SIZE_SAMPLES).map(move |step| base + base * step / SIZE_SAMPLES)
+fn sampled_sizes(base_hold_count: u64) -> impl Iterator<Item = u64> {
+    (0..SIZE_SAMPLES).map(move |step| base_hold_count + base_hold_count * step / SIZE_SAMPLES)
 }
 
 /// Returns the bytes per hold in a new shard with `holds` holds. The first batch is excluded because it
 /// includes the shard's fixed overhead.
-fn bytes_per_hold(holds: u64, buyers: BuyerMix, with_keys: bool) -> f64 {
+fn bytes_per_hold(hold_count: u64, buyers: BuyerMix, with_keys: bool) -> f64 {
     let mut fixture = ShardFixture::new(DAY);
     reserve(&mut fixture, BATCH_SIZE, buyers, with_keys);
-    let allocated = measure(|| reserve(&mut fixture, holds - BATCH_SIZE, buyers, with_keys));
-    allocated.bytes_current as f64 / (holds - BATCH_SIZE) as f64
+    let allocated = measure(|| reserve(&mut fixture, hold_count - BATCH_SIZE, buyers, with_keys));
+    allocated.bytes_current as f64 / (hold_count - BATCH_SIZE) as f64
 }
 
-fn report_resident(report: &Reporter, holds: u64) {
+fn report_resident_bytes(reporter: &Reporter, hold_count: u64) {
     let mut fixture = ShardFixture::new(DAY);
     reserve(&mut fixture, BATCH_SIZE, BuyerMix::New, false);
     let before = resident_bytes();
-    reserve(&mut fixture, holds, BuyerMix::New, false);
-    report.print_figures(
+    reserve(&mut fixture, hold_count, BuyerMix::New, false);
+    reporter.print_figures(
         "a live hold of a new buyer, resident",
-        &[("bytes", (resident_bytes() - before) / holds as f64)],
+        &[("bytes", (resident_bytes() - before) / hold_count as f64)],
     );
 }
 
@@ -68,8 +70,8 @@ fn reserve(fixture: &mut ShardFixture, mut remaining: u64, buyers: BuyerMix, wit
     (fixture.events, fixture.outcomes) = (Vec::new(), Vec::new());
 }
 
-fn report_min_max(report: &Reporter, case: &str, bytes: &[f64]) {
+fn report_min_max(reporter: &Reporter, case: &str, bytes: &[f64]) {
     let (min, max) =
         bytes.iter().fold((f64::MAX, 0.0), |(min, max), &bytes| (bytes.min(min), bytes.max(max)));
-    report.print_figures(case, &[("least", min), ("most", max)]);
+    reporter.print_figures(case, &[("least", min), ("most", max)]);
 }

@@ -14,7 +14,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() {
     let options = Options::from_args();
-    let report = Reporter::new("growth", options);
+    let reporter = Reporter::new("growth", options);
     for with_keys in [false, true] {
         let key_label = if with_keys { "with keys" } else { "without keys" };
         let mut fixture = ShardFixture::new(DAY);
@@ -22,10 +22,10 @@ fn main() {
         for _ in 0..options.scaled(10_000_000) / BATCH_SIZE {
             timings.push(fixture.reserve(BATCH_SIZE, BuyerMix::New, with_keys));
         }
-        report.print_duration(&format!("median, {key_label}"), Timing::median(&timings));
+        reporter.print_duration(&format!("median, {key_label}"), Timing::median(&timings));
         timings.sort_by_key(|timing| std::cmp::Reverse(timing.cpu_nanos));
-        report.print_duration(&format!("tenth slowest, {key_label}"), timings[timings.len().min(10) - 1]);
-        report.print_duration(&format!("slowest, {key_label}"), timings[0]);
+        reporter.print_duration(&format!("tenth slowest, {key_label}"), timings[timings.len().min(10) - 1]);
+        reporter.print_duration(&format!("slowest, {key_label}"), timings[0]);
         // Freeing gigabytes of memory would disturb the measurement of the next case.
         std::mem::forget(fixture);
     }

@@ -20,12 +20,12 @@ const PAGE_READS: u64 = 100;
 
 fn main() {
     let options = Options::from_args();
-    let report = Reporter::new("lists", options);
+    let reporter = Reporter::new("lists", options);
     for live_holds in [100_000, 1_000_000, 10_000_000].map(|live| options.scaled(live)) {
         let mut fixture = ShardFixture::new(DAY);
         fixture.fill_with_holds(live_holds, true);
         let (build_time, mut index) = Timing::measure(|| ShardLists::new(fixture.shard.snapshot()));
-        report.print_per_item(&format!("index {live_holds}, each"), build_time, live_holds);
+        reporter.print_per_item(&format!("index {live_holds}, each"), build_time, live_holds);
         let (mut update_times, mut reserve_times) = (Vec::new(), Vec::new());
         for _ in 0..ROUNDS {
             reserve_times.push(
@@ -35,12 +35,12 @@ fn main() {
             );
             update_times.push(Timing::measure(|| index.update(fixture.shard.snapshot())).0);
         }
-        report.print_median_per_item(
+        reporter.print_median_per_item(
             &format!("reserve beside lists of {live_holds}"),
             &reserve_times,
             BATCHES_PER_UPDATE * BATCH_SIZE,
         );
-        report.print_median_per_item(
+        reporter.print_median_per_item(
             &format!("update lists of {live_holds}, each new"),
             &update_times,
             BATCHES_PER_UPDATE * BATCH_SIZE,
@@ -52,13 +52,13 @@ fn main() {
             ..ListFilter::default()
         };
         let buyer = Some("buyer-00000077".parse().expect("well formed"));
-        report_pages(&report, &format!("page of 100 by product, {live_holds}"), &index, &by_product);
+        report_pages(&reporter, &format!("page of 100 by product, {live_holds}"), &index, &by_product);
         let by_buyer = ListFilter { buyer, ..ListFilter::default() };
-        report_pages(&report, &format!("page by buyer, {live_holds}"), &index, &by_buyer);
+        report_pages(&reporter, &format!("page by buyer, {live_holds}"), &index, &by_buyer);
     }
 }
 
-fn report_pages(report: &Reporter, case: &str, index: &ShardLists, filter: &ListFilter<ReservationStatus>) {
+fn report_pages(reporter: &Reporter, case: &str, index: &ShardLists, filter: &ListFilter<ReservationStatus>) {
     let read = || {
         (0..PAGE_READS)
             .map(|_| lists::list_reservations([index], filter, None, 100).items.len())
@@ -66,5 +66,5 @@ fn report_pages(report: &Reporter, case: &str, index: &ShardLists, filter: &List
     };
     let (read_time, items) = Timing::measure(read);
     assert!(items > 0, "the page should not be empty");
-    report.print_per_item(case, read_time, PAGE_READS);
+    reporter.print_per_item(case, read_time, PAGE_READS);
 }

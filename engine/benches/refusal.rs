@@ -1,6 +1,6 @@
 //! Measures the cost of refusing a reservation request for a sold-out product.
 //!
-//! A shard's Raft leader calls `Shard::check_attempt` before it proposes a request, and that check refuses
+//! A shard's Raft leader calls `Shard::check_reservation_attempt` before it proposes a request, and that check refuses
 //! nearly all requests in a flash sale. The benchmark times the check for new and known buyers, with 10^3 and
 //! 10^6 live holds (unpaid reservations). It also times applying a batch in which every request is refused.
 //! Such a batch occurs when the stock runs out after the requests were proposed.
@@ -16,20 +16,20 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() {
     let options = Options::from_args();
-    let report = Reporter::new("refusal", options);
+    let reporter = Reporter::new("refusal", options);
     for live_holds in [1_000, options.scaled(1_000_000)] {
         let mut fixture = sold_out_fixture(live_holds);
-        let batches = options.scaled(1_000);
+        let batch_count = options.scaled(1_000);
         for (name, buyers) in [("new", BuyerMix::New), ("known", BuyerMix::Existing(live_holds))] {
             let rounds = (0..ROUNDS).map(|_| {
-                let batches = (0..batches).map(|_| time_batch(&mut fixture, buyers));
+                let batches = (0..batch_count).map(|_| time_batch(&mut fixture, buyers));
                 batches.sum::<Timing>()
             });
             let timing = Timing::median(&rounds.collect::<Vec<_>>());
-            report.print_per_item(
+            reporter.print_per_item(
                 &format!("checked, {name} buyers, {live_holds} live"),
                 timing,
-                batches * BATCH_SIZE,
+                batch_count * BATCH_SIZE,
             );
         }
         let rounds = (0..ROUNDS).map(|_| {
@@ -37,7 +37,7 @@ fn main() {
             fixture.apply(&batch)
         });
         let timing = Timing::median(&rounds.collect::<Vec<_>>());
-        report.print_per_item(&format!("applied, new buyers, {live_holds} live"), timing, BATCH_SIZE);
+        reporter.print_per_item(&format!("applied, new buyers, {live_holds} live"), timing, BATCH_SIZE);
     }
 }
 
@@ -68,7 +68,8 @@ fn time_batch(fixture: &mut ShardFixture, buyers: BuyerMix) -> Timing {
 fn check_attempts(fixture: &ShardFixture, attempts: &[Command]) {
     fixture.shard.prefetch(attempts.iter().map(|command| (command, None)));
     for attempt in attempts.iter().filter_map(Command::reservation_attempt) {
-        let refused = matches!(fixture.shard.check_attempt(attempt, false), Err(Refusal::SoldOut { .. }));
+        let refused =
+            matches!(fixture.shard.check_reservation_attempt(attempt, false), Err(Refusal::SoldOut { .. }));
         assert!(refused, "the product should be sold out");
     }
 }

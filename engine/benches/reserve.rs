@@ -17,7 +17,7 @@ const REBUILD_HOLDS_MAX: u64 = 100_000;
 
 fn main() {
     let options = Options::from_args();
-    let report = Reporter::new("reserve", options);
+    let reporter = Reporter::new("reserve", options);
     let largest = if options.quick { 200_000 } else { 10_000_000 };
     for live_holds in [1_000, 100_000, largest] {
         let mut fixture = None;
@@ -28,12 +28,12 @@ fn main() {
             (BuyerMix::Existing(live_holds), true),
         ] {
             let case = format!("{live_holds} live, {}, {}", buyers_label(buyers), key_label(with_keys));
-            let batches = (live_holds / (20 * BATCH_SIZE)).clamp(1, 100);
+            let batch_count = (live_holds / (20 * BATCH_SIZE)).clamp(1, 100);
             let rounds = (0..ROUNDS).map(|_| {
                 let fixture = filled_fixture(&mut fixture, live_holds);
-                (0..batches).map(|_| fixture.reserve(BATCH_SIZE, buyers, with_keys)).sum::<Timing>()
+                (0..batch_count).map(|_| fixture.reserve(BATCH_SIZE, buyers, with_keys)).sum::<Timing>()
             });
-            report.print_median_per_item(&case, &rounds.collect::<Vec<_>>(), batches * BATCH_SIZE);
+            reporter.print_median_per_item(&case, &rounds.collect::<Vec<_>>(), batch_count * BATCH_SIZE);
         }
     }
     for has_consumer in [false, true] {
@@ -47,7 +47,7 @@ fn main() {
         });
         let case =
             format!("{REBUILD_HOLDS_MAX} live, events {}", if has_consumer { "kept" } else { "not kept" });
-        report.print_median_per_item(&case, &rounds.collect::<Vec<_>>(), 20 * BATCH_SIZE);
+        reporter.print_median_per_item(&case, &rounds.collect::<Vec<_>>(), 20 * BATCH_SIZE);
     }
 }
 

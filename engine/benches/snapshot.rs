@@ -15,11 +15,11 @@ use harness::{BATCH_SIZE, BuyerMix, DAY, Options, ROUNDS, Reporter, SHARD, Shard
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const WRITE_BATCHES: u64 = 50;
+const WRITE_BATCH_COUNT: u64 = 50;
 
 fn main() {
     let options = Options::from_args();
-    let report = Reporter::new("snapshot", options);
+    let reporter = Reporter::new("snapshot", options);
     for live_holds in [1_000_000, 10_000_000].map(|live| options.scaled(live)) {
         let mut fixture = ShardFixture::new(DAY);
         fixture.fill_with_holds(live_holds, true);
@@ -34,19 +34,19 @@ fn main() {
             slowest = slowest.max(max);
             drop(snapshot);
         }
-        report.print_duration(&format!("snapshot of {live_holds}"), Timing::median(&pauses));
-        report.print_median_per_item(
+        reporter.print_duration(&format!("snapshot of {live_holds}"), Timing::median(&pauses));
+        reporter.print_median_per_item(
             &format!("reserve without a snapshot, {live_holds}"),
             &baseline,
-            WRITE_BATCHES * BATCH_SIZE,
+            WRITE_BATCH_COUNT * BATCH_SIZE,
         );
-        report.print_median_per_item(
+        reporter.print_median_per_item(
             &format!("reserve during a snapshot, {live_holds}"),
             &with_snapshot,
-            WRITE_BATCHES * BATCH_SIZE,
+            WRITE_BATCH_COUNT * BATCH_SIZE,
         );
-        report.print_duration(&format!("slowest batch during a snapshot, {live_holds}"), slowest);
-        encode_and_load(&report, fixture, live_holds);
+        reporter.print_duration(&format!("slowest batch during a snapshot, {live_holds}"), slowest);
+        encode_and_load(&reporter, fixture, live_holds);
     }
 }
 
@@ -55,26 +55,26 @@ fn main() {
 fn time_writes(fixture: &mut ShardFixture, live_holds: u64) -> (Timing, Timing) {
     let time_batch = |_| fixture.reserve(BATCH_SIZE, BuyerMix::Existing(live_holds), false);
     let add = |(sum, max): (Timing, Timing), timing: Timing| (sum + timing, max.max(timing));
-    (0..WRITE_BATCHES).map(time_batch).fold((Timing::default(), Timing::default()), add)
+    (0..WRITE_BATCH_COUNT).map(time_batch).fold((Timing::default(), Timing::default()), add)
 }
 
-fn encode_and_load(report: &Reporter, fixture: ShardFixture, live_holds: u64) {
+fn encode_and_load(reporter: &Reporter, fixture: ShardFixture, live_holds: u64) {
     let (hash, snapshot) = (fixture.shard.state_hash(), fixture.shard.snapshot());
     drop(fixture);
     let (encode_time, chunks) = Timing::measure(|| snapshot.chunks().collect::<Vec<_>>());
     let bytes = chunks.iter().map(|chunk| chunk.len() as u64).sum::<u64>();
-    report_throughput(report, &format!("encode {live_holds}"), encode_time, bytes);
+    report_throughput(reporter, &format!("encode {live_holds}"), encode_time, bytes);
     let mut loader = SnapshotLoader::new(SHARD);
     let (feed_time, ()) = Timing::measure(|| {
         chunks.iter().for_each(|chunk| loader.feed(chunk).expect("a fresh snapshot should load"));
     });
     let (finish_time, loaded) = Timing::measure(|| loader.finish().expect("a fresh snapshot should load"));
     assert_eq!(loaded.state_hash(), hash);
-    report_throughput(report, &format!("load {live_holds}"), feed_time + finish_time, bytes);
-    report.print_duration(&format!("of which after the last chunk {live_holds}"), finish_time);
+    report_throughput(reporter, &format!("load {live_holds}"), feed_time + finish_time, bytes);
+    reporter.print_duration(&format!("of which after the last chunk {live_holds}"), finish_time);
 }
 
-fn report_throughput(report: &Reporter, case: &str, timing: Timing, bytes: u64) {
+fn report_throughput(reporter: &Reporter, case: &str, timing: Timing, bytes: u64) {
     let (millis, mib) = (timing.cpu_nanos as f64 / 1e6, bytes as f64 / f64::from(1 << 20));
-    report.print_figures(case, &[("ms_cpu", millis), ("mib", mib), ("mib_per_s", mib / millis * 1e3)]);
+    reporter.print_figures(case, &[("ms_cpu", millis), ("mib", mib), ("mib_per_s", mib / millis * 1e3)]);
 }

@@ -30,12 +30,13 @@ pub(crate) fn decode_batch(bytes: &[u8]) -> Option<Batch> {
 pub(crate) fn decode_event_block(bytes: &[u8]) -> Option<EventBlock> {
     let block = codec::decode::<EventBlock>(bytes).ok()?;
     let (first, last) = (block.first_sequence, block.last_sequence());
-    let (count, whole) = (block.events_after(0).count(), block.slice(&(0..=u64::MAX)));
-    let (rest, tail) = (block.events_after(first).count(), block.slice(&(last..=u64::MAX)));
+    let (count, full_slice) = (block.events_after(0).count(), block.slice(&(0..=u64::MAX)));
+    let (count_after_first, last_event_slice) =
+        (block.events_after(first).count(), block.slice(&(last..=u64::MAX)));
     if block.is_well_formed() {
-        assert_eq!((count, rest), (block.event_count as usize, block.event_count as usize - 1));
-        assert_eq!(whole.as_ref(), Some(&block));
-        assert!(tail.is_some_and(|tail| tail.is_well_formed() && tail.event_count == 1));
+        assert_eq!((count, count_after_first), (block.event_count as usize, block.event_count as usize - 1));
+        assert_eq!(full_slice.as_ref(), Some(&block));
+        assert!(last_event_slice.is_some_and(|tail| tail.is_well_formed() && tail.event_count == 1));
     }
     Some(block)
 }
@@ -53,19 +54,19 @@ pub(crate) fn decode_archived_order(bytes: &[u8]) -> Option<ArchivedOrder> {
 pub(crate) fn apply_to_new_shard(batch: &Batch) {
     let mut shard = Shard::new(SHARD);
     let init = Proposal::new(Command::InitShard(InitShard { secret: [5; 16] }));
-    let activate = Proposal::new(Command::UpgradeStateMachine(UpgradeStateMachine {
+    let upgrade = Proposal::new(Command::UpgradeStateMachine(UpgradeStateMachine {
         version: MAX_STATE_MACHINE_VERSION,
     }));
     let setup = Batch {
         now: UnixMillis(1),
         state_machine_version: INITIAL_STATE_MACHINE_VERSION,
-        proposals: vec![init, activate],
+        proposals: vec![init, upgrade],
     };
     let (mut outcomes, mut events) = (Vec::new(), Vec::new());
     shard.apply(&setup, &mut outcomes, &mut events);
     shard.apply(batch, &mut outcomes, &mut events);
     assert_eq!(outcomes.len(), 2 + batch.proposals.len());
-    check_hash(&shard);
+    check_state_hash(&shard);
 }
 
 /// Loads a shard from snapshot chunks, each prefixed with a two-byte length.
@@ -82,7 +83,7 @@ pub(crate) fn load_snapshot(bytes: &[u8]) -> Option<Shard> {
 }
 
 /// Checks that the incremental state hash is correct and survives a snapshot round trip.
-pub(crate) fn check_hash(shard: &Shard) {
+pub(crate) fn check_state_hash(shard: &Shard) {
     assert_eq!(shard.state_hash(), shard.recompute_state_hash());
     let mut loader = SnapshotLoader::new(SHARD);
     shard.snapshot().chunks().for_each(|chunk| loader.feed(&chunk).expect("a fresh snapshot should load"));

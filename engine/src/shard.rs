@@ -19,7 +19,7 @@ mod waiting_lists;
 
 use std::collections::BTreeMap;
 
-pub use commands::attempt::{Availability, StockClaim};
+pub use commands::reservation_checks::{Availability, StockClaim};
 pub use prefetch::PREFETCH_WINDOW;
 pub use waiting_lists::DrawSnapshot;
 
@@ -81,13 +81,13 @@ pub struct Shard {
     /// Each buyer's units in archived orders, which still count against purchase limits.
     pub(crate) archived_units: ArchivedUnitsTable,
     /// Records of the buyers whose personal data was erased.
-    pub(crate) tombstones: Tombstones,
+    pub(crate) erasure_tombstones: Tombstones,
     /// The queues (waiting rooms), waitlists and draws (lotteries), which decide who may reserve.
     pub(crate) waiting_lists: WaitingLists,
     /// For each payment provider account, the time up to which its events have been handled.
     pub(crate) provider_cursors: BTreeMap<AccountName, UnixMillis>,
     /// A compare-and-set value that the shard does not interpret. Nodes store the cluster's layout in it.
-    pub(crate) cas_value: CasRegister,
+    pub(crate) cas_register: CasRegister,
     pub(crate) stats: StatsByProduct,
     /// The sum of the hashes of all stored objects, used in the state hash. When a product changes, its hash
     /// is updated only at the end of the batch.
@@ -118,10 +118,10 @@ impl Shard {
             journaled_through: 0,
             archive: ArchiveManifest::default(),
             archived_units: ArchivedUnitsTable::default(),
-            tombstones: Tombstones::default(),
+            erasure_tombstones: Tombstones::default(),
             waiting_lists: WaitingLists::default(),
             provider_cursors: BTreeMap::new(),
-            cas_value: CasRegister::default(),
+            cas_register: CasRegister::default(),
             stats: StatsByProduct::default(),
             digest: DigestSum::default(),
         }
@@ -161,8 +161,8 @@ impl Shard {
         self.provider_cursors.get(account).copied()
     }
 
-    pub fn cas_value(&self) -> &CasRegister {
-        &self.cas_value
+    pub fn cas_register(&self) -> &CasRegister {
+        &self.cas_register
     }
 
     /// Returns the state hash in O(1). It depends only on the content and is maintained incrementally.

@@ -46,8 +46,8 @@ fn main() {
         return subscribers::run(&arguments[flag_index + 1], arguments[flag_index + 2].parse().unwrap());
     }
     let requested = arguments.iter().filter_map(|argument| argument.parse().ok()).next().unwrap_or(20_000);
-    let count = requested.min(files_max - RESERVED_FILE_DESCRIPTORS);
-    tokio::runtime::Runtime::new().unwrap().block_on(run(count));
+    let subscriber_count = requested.min(files_max - RESERVED_FILE_DESCRIPTORS);
+    tokio::runtime::Runtime::new().unwrap().block_on(run(subscriber_count));
 }
 
 /// Raises the open-file limit to the hard limit and returns it.
@@ -58,7 +58,7 @@ fn raise_open_file_limit() -> u64 {
     max
 }
 
-async fn run(count: u64) {
+async fn run(subscriber_count: u64) {
     let app = build_app();
     send(&app, Method::PUT, "/v1/products/phone", "", PRODUCT_BODY).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -67,7 +67,7 @@ async fn run(count: u64) {
     let server = tokio::spawn(serve(listener, app.clone(), async { stopped.await.unwrap() }));
     let kib_before = resident_kib();
     let mut subscribers = Command::new(std::env::current_exe().unwrap())
-        .args(["--subscribers", &address, &count.to_string()])
+        .args(["--subscribers", &address, &subscriber_count.to_string()])
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
@@ -75,11 +75,11 @@ async fn run(count: u64) {
     assert_eq!(lines.next().as_deref(), Some("all subscribed"));
     let kib_after = resident_kib();
     println!(
-        "{count} streams: {} MiB resident, {} MiB before opening them",
+        "{subscriber_count} streams: {} MiB resident, {} MiB before opening them",
         kib_after >> 10,
         kib_before >> 10
     );
-    println!("per stream: {:.1} KiB", (kib_after - kib_before) as f64 / count as f64);
+    println!("per stream: {:.1} KiB", (kib_after - kib_before) as f64 / subscriber_count as f64);
 
     let (mut latencies, cpu_before) = (Vec::new(), cpu_ms());
     for change in 1..=STOCK_CHANGE_COUNT {
@@ -88,10 +88,12 @@ async fn run(count: u64) {
             .await;
         latencies.push(lines.next().unwrap().parse::<f64>().unwrap() - started_at);
     }
-    let cpu = (cpu_ms() - cpu_before) / STOCK_CHANGE_COUNT as f64;
+    let cpu_ms_per_change = (cpu_ms() - cpu_before) / STOCK_CHANGE_COUNT as f64;
     latencies.sort_by(f64::total_cmp);
     let (median, max) = (latencies[latencies.len() / 2], latencies[latencies.len() - 1]);
-    println!("fan-out latency: median {median:.0} ms, max {max:.0} ms; {cpu:.0} ms of CPU time per change");
+    println!(
+        "fan-out latency: median {median:.0} ms, max {max:.0} ms; {cpu_ms_per_change:.0} ms of CPU time per change"
+    );
 
     let cpu_before = cpu_ms();
     tokio::time::sleep(IDLE_PERIOD).await;

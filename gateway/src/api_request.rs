@@ -76,7 +76,7 @@ impl ApiRequest {
     }
 
     /// Reads the body without parsing it. Fails if it exceeds `bytes_max`.
-    pub(crate) async fn raw_body(&mut self, bytes_max: usize) -> Result<Bytes, Problem> {
+    pub(crate) async fn read_raw_body(&mut self, bytes_max: usize) -> Result<Bytes, Problem> {
         body::read(std::mem::take(&mut self.body), BodyLimits { bytes_max, deadline: self.deadline }).await
     }
 
@@ -102,7 +102,7 @@ impl<P: Send + Sync> FromRequest<HandlerContext<P>> for ApiRequest {
     type Rejection = Infallible;
 
     async fn from_request(request: Request, context: &HandlerContext<P>) -> Result<ApiRequest, Infallible> {
-        let client = request.extensions().get().map(|&ClientAddr(client)| client);
-        Ok(ApiRequest::new(context, client, request, Instant::now()))
+        let client_ip = request.extensions().get().map(|&ClientAddr(client)| client);
+        Ok(ApiRequest::new(context, client_ip, request, Instant::now()))
     }
 }

@@ -123,7 +123,7 @@ impl App {
         peer: Option<IpAddr>,
         request: http::Request<B>,
     ) -> impl Future<Output = Response> {
-        let (mut request, unread) = BodyDrainer::wrap(request);
+        let (mut request, body_drainer) = BodyDrainer::wrap(request);
         trim_trailing_slash(request.uri_mut());
         if self.0.ignores_cookies {
             request.headers_mut().remove(COOKIE);
@@ -137,7 +137,7 @@ impl App {
             None => Either::Right(request_id.scope(self.clone().respond_with_logging(peer, request))),
         };
         future.then(async move |mut response| {
-            unread.drain().await;
+            body_drainer.drain().await;
             self.0.cors.add_headers(origin, response.headers_mut());
             request_id.set_header(response.headers_mut());
             response
@@ -238,7 +238,7 @@ impl App {
         if let Some(client) = client {
             request.extensions_mut().insert(ClientAddr(client));
         }
-        let payment =
+        let payment_priority_token =
             self.0.limiter.as_ref().filter(|_| classify_payment_request(&request).is_some()).and_then(
                 |limiter| {
                     Some((
@@ -248,7 +248,7 @@ impl App {
                 },
             );
         Box::pin(self.0.router.clone().oneshot(request).map(|Ok(response)| {
-            if let Some((token, limiter)) = payment {
+            if let Some((token, limiter)) = payment_priority_token {
                 limiter.payment_priority.return_client_token(&token, response.status());
             }
             response

@@ -7,7 +7,7 @@ use telemetry::metrics::BucketLayout;
 
 use crate::backend_api::AttemptCounts;
 use crate::metrics::Metrics;
-use crate::routes::ATTEMPT_PATHS;
+use crate::routes::RESERVE_AND_PURCHASE_PATHS;
 
 /// A handle to a gateway's counters. It holds only the metrics, so it does not keep the node behind the
 /// gateway alive.
@@ -23,10 +23,13 @@ impl AttemptCounters {
             ("shed_before_routing", metrics.requests_shed.get()),
             ("limited_before_routing", metrics.refusal_count("ip") + metrics.refusal_count("global")),
         ];
-        let outcomes = metrics.attempt_outcomes().chain(before_routing).filter(|(_, count)| *count > 0);
+        let outcomes =
+            metrics.reservation_outcome_counts().chain(before_routing).filter(|(_, count)| *count > 0);
         let outcomes = outcomes.map(|(outcome, count)| (outcome.to_owned(), count)).collect();
         let mut latency_buckets = vec![0; latency_bounds_ms().len() + 1];
-        for histogram in ATTEMPT_PATHS.iter().flat_map(|path| metrics.latency_histograms("POST", path)) {
+        for histogram in
+            RESERVE_AND_PURCHASE_PATHS.iter().flat_map(|path| metrics.latency_histograms("POST", path))
+        {
             let snapshot = histogram.snapshot();
             latency_buckets.iter_mut().zip(snapshot.bucket_counts()).for_each(|(sum, count)| *sum += count);
         }

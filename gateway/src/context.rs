@@ -55,7 +55,7 @@ pub(crate) struct HandlerState<P> {
     /// The state of the sale page that this server hosts for buyers.
     pub(crate) sale_page: SalePageState,
     /// Each shard's key for signing the access tickets in the URLs of server-sent event streams.
-    pub(crate) stream_url_keys: StreamTicketKeys,
+    pub(crate) stream_ticket_keys: StreamTicketKeys,
     pub(crate) request_timeout: Duration,
     pub(crate) body_bytes_max: usize,
     /// Limits concurrent payment provider webhooks, whose bodies are large and are read before the sender is
@@ -87,8 +87,8 @@ impl DrainFlag {
 }
 
 impl<P> HandlerContext<P> {
-    pub(crate) fn new(shared: HandlerState<P>) -> HandlerContext<P> {
-        HandlerContext(Arc::new(shared))
+    pub(crate) fn new(state: HandlerState<P>) -> HandlerContext<P> {
+        HandlerContext(Arc::new(state))
     }
 }
 
@@ -259,11 +259,11 @@ impl<P: BackendServices> HandlerContext<P> {
         // The cache now has the group's products. A product's stock can be split into lanes, one per shard.
         // All products of a group count their lanes from the same first shard, so the largest lane count
         // covers every shard of the group.
-        let group = ProductFilter { sku: None, group: product.group().parse().ok() };
-        let products = self.backend.inventory().cached_products(&group, None, PRODUCTS_PER_SHARD);
-        let lanes = products.into_iter().map(|view| view.terms.lane_count).max().unwrap_or(1);
+        let group_filter = ProductFilter { sku: None, group: product.group().parse().ok() };
+        let products = self.backend.inventory().cached_products(&group_filter, None, PRODUCTS_PER_SHARD);
+        let lane_count = products.into_iter().map(|view| view.terms.lane_count).max().unwrap_or(1);
         self.catch_up_shards(
-            (1..lanes).map(|lane| lane_shard(&product, lane, shard_count)).collect(),
+            (1..lane_count).map(|lane| lane_shard(&product, lane, shard_count)).collect(),
             deadline,
         )
         .await
@@ -284,20 +284,20 @@ impl<P: BackendServices> HandlerContext<P> {
     }
 
     pub(crate) fn stream_url_signer(&self) -> StreamUrlSigner<'_> {
-        self.stream_url_keys.url_signer(time::now())
+        self.stream_ticket_keys.url_signer(time::now())
     }
 
     /// Caches the shard's key for signing stream URLs, and returns whether the key is available. Call this
     /// before rendering a product or reservation, or its `stream_url` may be null.
     pub(crate) async fn load_stream_url_key(&self, shard: ShardId) -> bool {
-        if self.stream_url_keys.has_key(shard) {
+        if self.stream_ticket_keys.has_key(shard) {
             return true;
         }
         match with_deadline(Instant::now(), self.backend.inventory().stream_url_key(shard)).await.flatten() {
-            Some(key) => self.stream_url_keys.set_key(shard, &key),
+            Some(key) => self.stream_ticket_keys.set_key(shard, &key),
             None => return false,
         }
-        self.stream_url_keys.has_key(shard)
+        self.stream_ticket_keys.has_key(shard)
     }
 }
 

@@ -26,7 +26,7 @@ use crate::streams::StreamHub;
 /// The HTTP API of a node.
 pub struct Gateway<I, L, C, P> {
     context: HandlerContext<Backend<I, L, C, P>>,
-    operator_routes: OperatorListener,
+    operator_listener: OperatorListener,
     in_flight_max: usize,
     cors: Cors,
     connection_config: ConnectionConfig,
@@ -51,7 +51,7 @@ impl<I: Inventory, L: ListReader, C: ClusterAdmin, P: PaymentProvider> Gateway<I
         ));
         let context = HandlerContext::new(HandlerState {
             cluster_name: config.cluster_name,
-            stream_url_keys: StreamTicketKeys::new(backend.inventory.shard_count()),
+            stream_ticket_keys: StreamTicketKeys::new(backend.inventory.shard_count()),
             streams: StreamHub::new(config.streams_max, metrics.streams.clone()),
             group_status_cache: GroupStatusCache::default(),
             sale_page: SalePageState::new(config.sale_page, &config.assets),
@@ -71,11 +71,11 @@ impl<I: Inventory, L: ListReader, C: ClusterAdmin, P: PaymentProvider> Gateway<I
             import_permit: Arc::new(Semaphore::new(1)),
         });
         let Config { operator_listener, in_flight_max, cors, connection_config, .. } = config;
-        Gateway { context, operator_routes: operator_listener, in_flight_max, cors, connection_config }
+        Gateway { context, operator_listener, in_flight_max, cors, connection_config }
     }
 
     pub fn public_app(&self) -> App {
-        match self.operator_routes {
+        match self.operator_listener {
             OperatorListener::PublicListener => self.build_app(RouteSet::All, "public", self.cors.clone()),
             OperatorListener::AdminListener => self.build_app(RouteSet::Public, "public", self.cors.clone()),
         }

@@ -18,7 +18,7 @@ use crate::backend_api::{Inventory, SubmitError};
 use crate::context::{HandlerContext, with_deadline};
 use crate::json::to_json_bytes;
 use crate::problem::Problem;
-use crate::responses::expect_access;
+use crate::responses::expect_waiting_lists;
 use crate::view::{DrawJson, QueueStatusJson};
 
 /// The age at which a cached result is stale, so that the next request refreshes it.
@@ -28,7 +28,7 @@ const FRESH_AGE_MAX: Duration = Duration::from_millis(250);
 const STALE_AGE_MAX: Duration = Duration::from_secs(1);
 /// How long other requests wait for a refresh before they fail, measured from the start of the refresh. They
 /// wait only if no cached result is younger than [`STALE_AGE_MAX`].
-const READ_WAIT_MAX: Duration = Duration::from_millis(500);
+const REFRESH_WAIT_MAX: Duration = Duration::from_millis(500);
 const CACHED_GROUPS_MAX: usize = 16_384;
 /// The maximum rate at which this node queries shard leaders on behalf of anonymous clients.
 const LEADER_READS_PER_SECOND: NonZeroU32 = NonZeroU32::new(20).expect("20 is not zero");
@@ -36,7 +36,7 @@ const LEADER_READS_PER_SECOND: NonZeroU32 = NonZeroU32::new(20).expect("20 is no
 /// A product group's status, with the JSON response bodies already serialized.
 pub(crate) struct PublicGroupStatus {
     pub(crate) mode: SaleModeKind,
-    pub(crate) queue_status: Bytes,
+    pub(crate) queue_status_json: Bytes,
     pub(crate) draw: Option<(DrawView, Bytes)>,
 }
 
@@ -89,12 +89,12 @@ impl CachedGroup {
     }
 
     /// Takes `refresh_lock`. If another request holds the lock, returns the time at which to stop waiting.
-    fn try_start_read(&self) -> Result<tokio::sync::MutexGuard<'_, ()>, tokio::time::Instant> {
+    fn try_start_refresh(&self) -> Result<tokio::sync::MutexGuard<'_, ()>, tokio::time::Instant> {
         let now = tokio::time::Instant::now();
         let mut wait_until = self.wait_until.lock().unwrap_or_else(PoisonError::into_inner);
-        let reader = self.refresh_lock.try_lock().map_err(|_| wait_until.unwrap_or(now))?;
-        *wait_until = Some(now + READ_WAIT_MAX);
-        Ok(reader)
+        let refresh_guard = self.refresh_lock.try_lock().map_err(|_| wait_until.unwrap_or(now))?;
+        *wait_until = Some(now + REFRESH_WAIT_MAX);
+        Ok(refresh_guard)
     }
 
     fn result_if_younger_than(&self, age: Duration) -> Option<ReadResult> {
@@ -105,10 +105,11 @@ impl CachedGroup {
 
 impl PublicGroupStatus {
     fn render(view: WaitingListsView) -> ReadResult {
-        let queue_status = to_json_bytes(&QueueStatusJson::from(&view)).map_err(|_| Problem::internal())?;
+        let queue_status_json =
+            to_json_bytes(&QueueStatusJson::from(&view)).map_err(|_| Problem::internal())?;
         let draw = view.draw.map(|draw| to_json_bytes(&DrawJson::from(&draw)).map(|body| (draw, body)));
         let draw = draw.transpose().map_err(|_| Problem::internal())?;
-        Ok(Arc::new(PublicGroupStatus { mode: view.mode, queue_status, draw }))
+        Ok(Arc::new(PublicGroupStatus { mode: view.mode, queue_status_json, draw }))
     }
 }
 
@@ -123,8 +124,9 @@ impl<P: BackendServices> HandlerContext<P> {
         if let Some(result) = cached.result_if_younger_than(FRESH_AGE_MAX) {
             return result;
         }
-        let _reader = match (cached.try_start_read(), cached.result_if_younger_than(STALE_AGE_MAX)) {
-            (Ok(reader), _) => reader,
+        let _refresh_guard = match (cached.try_start_refresh(), cached.result_if_younger_than(STALE_AGE_MAX))
+        {
+            (Ok(refresh_guard), _) => refresh_guard,
             (Err(_), Some(result)) => return result,
             (Err(until), None) => Box::pin(timeout_at(until, cached.refresh_lock.lock()))
                 .await
@@ -154,7 +156,7 @@ impl<P: BackendServices> HandlerContext<P> {
         deadline: Instant,
     ) -> Result<WaitingListsView, Problem> {
         let shard = self.shard_of(&ProductId::from(group));
-        Ok(*expect_access(self.query(shard, Query::WaitingLists(group.clone()), deadline).await?)?)
+        Ok(*expect_waiting_lists(self.query(shard, Query::WaitingLists(group.clone()), deadline).await?)?)
     }
 
     fn has_group_locally(&self, group: &GroupId) -> bool {
@@ -170,7 +172,7 @@ impl<P: BackendServices> HandlerContext<P> {
         let shard = self.shard_of(&ProductId::from(group));
         let local = self.backend.waiting_lists().local_query(shard, Query::WaitingLists(group.clone()));
         match with_deadline(deadline, local).await.flatten() {
-            Some(Ok(response)) => Ok(*expect_access(response)?),
+            Some(Ok(response)) => Ok(*expect_waiting_lists(response)?),
             Some(Err(_)) | None => self.waiting_lists_from_leader(group, deadline).await,
         }
     }

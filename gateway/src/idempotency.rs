@@ -14,35 +14,35 @@ const KEY_LENGTH_MAX: usize = 255;
 pub(crate) struct IdempotencyKey(String);
 
 impl IdempotencyKey {
-    pub(crate) const EXPECTED: &str =
+    pub(crate) const EXPECTED_FORMAT: &str =
         "1 to 255 visible ASCII characters or spaces, optionally in double quotes";
 
     pub(crate) fn from_required_header(headers: &HeaderMap) -> Result<IdempotencyKey, Problem> {
         IdempotencyKey::from_optional_header(headers)?.ok_or_else(|| {
             Problem::new(
                 ErrorCode::IdempotencyKeyMissing,
-                format!("this request requires an `Idempotency-Key` header of {}", Self::EXPECTED),
+                format!("this request requires an `Idempotency-Key` header of {}", Self::EXPECTED_FORMAT),
             )
         })
     }
 
     pub(crate) fn from_optional_header(headers: &HeaderMap) -> Result<Option<IdempotencyKey>, Problem> {
-        let Some(value) = single_header_value(headers, &HEADER_NAME, Self::EXPECTED)? else {
+        let Some(value) = single_header_value(headers, &HEADER_NAME, Self::EXPECTED_FORMAT)? else {
             return Ok(None);
         };
         let key = value.to_str().ok().and_then(IdempotencyKey::parse);
-        key.map(Some).ok_or_else(|| Problem::invalid_field("Idempotency-Key", Self::EXPECTED))
+        key.map(Some).ok_or_else(|| Problem::invalid_field("Idempotency-Key", Self::EXPECTED_FORMAT))
     }
 
     /// Parses the `idempotency_key` field of one request in a batch. It is trimmed as HTTP trims a header
     /// value, so that the same text gives the same key in a batch and in the `Idempotency-Key` header.
     pub(crate) fn from_batch_field(text: Option<&str>) -> Result<IdempotencyKey, Problem> {
         let text = text.ok_or_else(|| {
-            let detail = format!("an attempt requires an `idempotency_key` of {}", Self::EXPECTED);
+            let detail = format!("an attempt requires an `idempotency_key` of {}", Self::EXPECTED_FORMAT);
             Problem::new(ErrorCode::IdempotencyKeyMissing, detail)
         })?;
         IdempotencyKey::parse(text.trim_matches([' ', '\t']))
-            .ok_or_else(|| Problem::invalid_field("idempotency_key", Self::EXPECTED))
+            .ok_or_else(|| Problem::invalid_field("idempotency_key", Self::EXPECTED_FORMAT))
     }
 
     fn parse(text: &str) -> Option<IdempotencyKey> {

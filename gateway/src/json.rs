@@ -30,7 +30,7 @@ pub(crate) struct Timestamp(pub(crate) UnixMillis);
 
 impl fmt::Display for Timestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        crate::time::format(self.0).fmt(f)
+        crate::time::format_rfc3339(self.0).fmt(f)
     }
 }
 

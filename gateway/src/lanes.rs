@@ -36,23 +36,23 @@ const CONCURRENT_SYNCS_MAX: usize = 16;
 impl<P: BackendServices> HandlerContext<P> {
     /// Returns the shard for a buyer's reservation request: the shard of the one lane that this buyer always
     /// uses (the home lane). `buyer` is `None` if authentication failed.
-    pub(crate) fn shard_of_attempt(&self, product: &ProductId, buyer: Option<&BuyerId>) -> ShardId {
+    pub(crate) fn shard_for_reservation(&self, product: &ProductId, buyer: Option<&BuyerId>) -> ShardId {
         let inventory = self.backend.inventory();
         match (inventory.lane_count(product), buyer) {
-            (lanes @ 2.., Some(buyer)) => {
-                lane_shard(product, home_lane(product, buyer, lanes), inventory.shard_count())
+            (lane_count @ 2.., Some(buyer)) => {
+                lane_shard(product, home_lane(product, buyer, lane_count), inventory.shard_count())
             }
             _ => self.shard_of(product),
         }
     }
 
-    pub(crate) fn check_lane_count(&self, lanes: u16) -> Result<(), Problem> {
-        let shards = self.backend.inventory().shard_count();
-        if lanes <= shards {
+    pub(crate) fn check_lane_count(&self, lane_count: u16) -> Result<(), Problem> {
+        let shard_count = self.backend.inventory().shard_count();
+        if lane_count <= shard_count {
             return Ok(());
         }
         Err(Problem::invalid_request(format!(
-            "`lanes` must be at most {shards}, the cluster's number of shards, because each lane needs its own; use \
+            "`lanes` must be at most {shard_count}, the cluster's number of shards, because each lane needs its own; use \
              fewer lanes, or a cluster with more shards"
         )))
     }
@@ -80,17 +80,17 @@ impl<P: BackendServices> HandlerContext<P> {
         deadline: Instant,
     ) -> Result<ProductView, Problem> {
         let first_lane = self.read_lane(id, 0, deadline).await?.ok_or_else(Problem::not_found)?;
-        let others = self.read_other_lanes(id, first_lane.terms.lane_count, deadline).await?;
-        merge_lane_views(others.iter().chain([&*first_lane])).ok_or_else(Problem::internal)
+        let other_lanes = self.read_other_lanes(id, first_lane.terms.lane_count, deadline).await?;
+        merge_lane_views(other_lanes.iter().chain([&*first_lane])).ok_or_else(Problem::internal)
     }
 
     async fn read_other_lanes(
         &self,
         id: &ProductId,
-        lanes: u16,
+        lane_count: u16,
         deadline: Instant,
     ) -> Result<Vec<ProductView>, Problem> {
-        let views = try_join_all((1..lanes).map(|lane| self.read_lane(id, lane, deadline))).await?;
+        let views = try_join_all((1..lane_count).map(|lane| self.read_lane(id, lane, deadline))).await?;
         Ok(views.into_iter().flatten().map(|view| *view).collect())
     }
 
@@ -99,14 +99,14 @@ impl<P: BackendServices> HandlerContext<P> {
     async fn report_lane_usage(
         &self,
         id: &ProductId,
-        lanes: u16,
+        lane_count: u16,
         deadline: Instant,
     ) -> Result<Vec<ProductView>, Problem> {
-        let others = self.read_other_lanes(id, lanes, deadline).await?;
-        let reports = others.iter().map(|view| LaneUsage::new(view.lane_index(), view.stock)).collect();
+        let other_lanes = self.read_other_lanes(id, lane_count, deadline).await?;
+        let reports = other_lanes.iter().map(|view| LaneUsage::new(view.lane_index(), view.stock)).collect();
         let result =
             self.submit(self.shard_of(id), Command::ReportLanes(id.clone(), reports), None, deadline).await;
-        result.map(|_| others).map_err(|_| SubmitError::Unavailable.into())
+        result.map(|_| other_lanes).map_err(|_| SubmitError::Unavailable.into())
     }
 
     /// Submits a command that edits a product, and waits until all its lanes have the edit.
@@ -117,12 +117,14 @@ impl<P: BackendServices> HandlerContext<P> {
         scope: Option<IdempotencyScope>,
         deadline: Instant,
     ) -> Result<CommandOutput, Problem> {
-        let lanes = self.backend.inventory().lane_count(id);
-        if lanes > 1 {
+        let lane_count = self.backend.inventory().lane_count(id);
+        if lane_count > 1 {
             // Errors are ignored, because an unreachable lane must not prevent an operator from pausing the
             // product. The result then has that lane's last known counts.
             let now = Instant::now();
-            _ = self.report_lane_usage(id, lanes, now + deadline.saturating_duration_since(now) / 4).await;
+            _ = self
+                .report_lane_usage(id, lane_count, now + deadline.saturating_duration_since(now) / 4)
+                .await;
         }
         let output = self.submit(self.shard_of(id), command, scope, deadline).await?;
         if matches!(&output.response, ShardResponse::Product(product, _) if product.terms.lane_count > 1) {
@@ -167,19 +169,19 @@ impl<P: BackendServices> HandlerContext<P> {
         deadline: Instant,
     ) -> Result<CommandOutput, Problem> {
         let (inventory, shard) = (self.backend.inventory(), self.shard_of(id));
-        let lanes = match inventory.cached_product(id) {
+        let lane_count = match inventory.cached_product(id) {
             Some(product) => product.terms.lane_count,
             None => self.read_lane(id, 0, deadline).await?.map_or(1, |first| first.terms.lane_count),
         };
-        if lanes == 1 {
+        if lane_count == 1 {
             return self.submit(shard, command, Some(scope), deadline).await;
         }
         let arrived_at = self.arrival_time(deadline);
         let mut claimed_arrival = arrived_at;
         loop {
-            let others = self.report_lane_usage(id, lanes, deadline).await?;
+            let other_lanes = self.report_lane_usage(id, lane_count, deadline).await?;
             let first_lane = self.read_lane(id, 0, deadline).await?;
-            let stock = merge_lane_views(others.iter().chain(first_lane.as_deref()))
+            let stock = merge_lane_views(other_lanes.iter().chain(first_lane.as_deref()))
                 .ok_or_else(Problem::internal)?
                 .stock;
             let units_to_remove = match change {
@@ -195,7 +197,7 @@ impl<P: BackendServices> HandlerContext<P> {
             if has_enough_units && units_to_remove > 0 {
                 // Lane 0 also gets its share of the remaining units, because its buyers keep reserving in the
                 // meantime.
-                let units = units_to_remove + (stock.available - units_to_remove) / u64::from(lanes);
+                let units = units_to_remove + (stock.available - units_to_remove) / u64::from(lane_count);
                 let gathered = with_deadline(deadline, inventory.gather_units(id, units, deadline)).await;
                 gathered.and_then(Result::ok).ok_or(SubmitError::Unavailable)?;
             }

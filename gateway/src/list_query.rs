@@ -11,7 +11,7 @@ use crate::problem::Problem;
 
 const PAGE_SIZE_DEFAULT: usize = 20;
 const PAGE_SIZE_MAX: usize = 100;
-const CURSOR_EXPECTED: &str = "the `next_cursor` value from a previous page of this list";
+const CURSOR_EXPECTED_FORMAT: &str = "the `next_cursor` value from a previous page of this list";
 
 /// A parsed query string without repeated or unknown parameters.
 pub(crate) struct QueryParams<'a>(Vec<(Cow<'a, str>, Cow<'a, str>)>);
@@ -53,7 +53,7 @@ impl<'a> QueryParams<'a> {
 
     /// Returns the cursor that the page starts after.
     pub(crate) fn after_cursor<T: FromStr>(&self) -> Result<Option<T>, Problem> {
-        self.parse_param("after", CURSOR_EXPECTED)
+        self.parse_param("after", CURSOR_EXPECTED_FORMAT)
     }
 
     /// Returns the status to filter by.

@@ -27,7 +27,7 @@ const STATUS_CLASSES: [&str; 5] = ["1xx", "2xx", "3xx", "4xx", "5xx"];
 pub(crate) struct Metrics {
     /// When the metrics were created, which is the time that all counters count from.
     pub(crate) started_at: UnixMillis,
-    attempts: AttemptOutcomeCounters,
+    reservation_outcomes: ReservationOutcomeCounters,
     webhooks: Family<OutcomeLabels, Counter>,
     challenges: Family<OutcomeLabels, Counter>,
     latency: LatencyFamily,
@@ -98,7 +98,7 @@ impl Metrics {
         http.register_with_unit("request_duration", help, Unit::Seconds, latency.clone());
         let metrics = Metrics {
             started_at: time::now(),
-            attempts: AttemptOutcomeCounters::new(&reservations),
+            reservation_outcomes: ReservationOutcomeCounters::new(&reservations),
             webhooks,
             challenges,
             latency,
@@ -153,14 +153,15 @@ impl Metrics {
     }
 
     /// Counts a successful reservation request. `replayed` means that it repeated an earlier idempotency key.
-    pub(crate) fn record_attempt_granted(&self, replayed: bool) {
-        let counter = if replayed { &self.attempts.replayed } else { &self.attempts.granted };
+    pub(crate) fn record_reservation_granted(&self, replayed: bool) {
+        let counter =
+            if replayed { &self.reservation_outcomes.replayed } else { &self.reservation_outcomes.granted };
         counter.inc();
     }
 
     /// Counts a refused or failed reservation request.
-    pub(crate) fn record_attempt_refused(&self, code: ErrorCode) {
-        self.attempts.refused(code).inc();
+    pub(crate) fn record_reservation_refused(&self, code: ErrorCode) {
+        self.reservation_outcomes.refused(code).inc();
     }
 
     pub(crate) fn record_handshake_failure(&self, reason: &'static str) {
@@ -191,8 +192,8 @@ impl Metrics {
     }
 
     /// Returns the number of reservation and purchase requests with each outcome.
-    pub(crate) fn attempt_outcomes(&self) -> impl Iterator<Item = (&'static str, u64)> {
-        let counters = &self.attempts;
+    pub(crate) fn reservation_outcome_counts(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        let counters = &self.reservation_outcomes;
         let refused = ErrorCode::ALL.into_iter().map(|code| (code.as_str(), counters.refused(code).get()));
         [("granted", counters.granted.get()), ("replayed", counters.replayed.get())]
             .into_iter()
@@ -267,20 +268,20 @@ impl RouteMetrics {
 /// One counter per outcome of a reservation or purchase request. Most requests in a sale are refused, so for
 /// speed the refusal counters are indexed by error code instead of looked up by label.
 #[derive(Clone, Debug)]
-struct AttemptOutcomeCounters {
+struct ReservationOutcomeCounters {
     granted: Counter,
     replayed: Counter,
     refused: [Counter; ErrorCode::ALL.len()],
 }
 
-impl AttemptOutcomeCounters {
+impl ReservationOutcomeCounters {
     /// Creates all series of `family` up front, because Prometheus's `rate()` needs an initial sample.
-    fn new(family: &Family<OutcomeLabels, Counter>) -> AttemptOutcomeCounters {
+    fn new(family: &Family<OutcomeLabels, Counter>) -> ReservationOutcomeCounters {
         let counter = |outcome| family.get_or_create_owned(&OutcomeLabels { outcome });
         let refused = |code: ErrorCode| {
             if code.is_request_error() { counter(code.as_str()) } else { Counter::default() }
         };
-        AttemptOutcomeCounters {
+        ReservationOutcomeCounters {
             granted: counter("granted"),
             replayed: counter("replayed"),
             refused: ErrorCode::ALL.map(refused),
@@ -297,9 +298,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_code_has_its_own_counter() {
+    fn each_error_code_has_its_own_counter() {
         let family = Family::default();
-        let outcomes = AttemptOutcomeCounters::new(&family);
+        let outcomes = ReservationOutcomeCounters::new(&family);
         for code in ErrorCode::ALL.into_iter().filter(|code| code.is_request_error()) {
             outcomes.refused(code).inc();
             assert_eq!(family.get_or_create(&OutcomeLabels { outcome: code.as_str() }).get(), 1, "{code:?}");

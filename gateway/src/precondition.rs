@@ -6,8 +6,8 @@ use axum::http::{HeaderMap, HeaderValue, header};
 use crate::header::single_header_value;
 use crate::problem::{Problem, revision_mismatch_problem};
 
-const IF_MATCH_EXPECTED: &str = "* or a list of ETags in double quotes, like \"3\"";
-const IF_NONE_MATCH_EXPECTED: &str = "*";
+const IF_MATCH_EXPECTED_FORMAT: &str = "* or a list of ETags in double quotes, like \"3\"";
+const IF_NONE_MATCH_EXPECTED_FORMAT: &str = "*";
 
 /// A condition on the product's revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,12 +34,13 @@ impl Precondition {
     }
 
     pub(crate) fn from_headers(headers: &HeaderMap) -> Result<Precondition, Problem> {
-        let if_match = single_header_value(headers, &header::IF_MATCH, IF_MATCH_EXPECTED)?
+        let if_match = single_header_value(headers, &header::IF_MATCH, IF_MATCH_EXPECTED_FORMAT)?
             .map(parse_if_match)
             .transpose()?;
-        let if_none_match = single_header_value(headers, &header::IF_NONE_MATCH, IF_NONE_MATCH_EXPECTED)?
-            .map(parse_if_none_match)
-            .transpose()?;
+        let if_none_match =
+            single_header_value(headers, &header::IF_NONE_MATCH, IF_NONE_MATCH_EXPECTED_FORMAT)?
+                .map(parse_if_none_match)
+                .transpose()?;
         Ok(match (if_match, if_none_match) {
             (None, None) => Precondition::None,
             (None, Some(())) => Precondition::MustNotExist,
@@ -52,12 +53,12 @@ impl Precondition {
 fn parse_if_none_match(value: &HeaderValue) -> Result<(), Problem> {
     match value.as_bytes() {
         b"*" => Ok(()),
-        _ => Err(Problem::invalid_field("If-None-Match", IF_NONE_MATCH_EXPECTED)),
+        _ => Err(Problem::invalid_field("If-None-Match", IF_NONE_MATCH_EXPECTED_FORMAT)),
     }
 }
 
 fn parse_if_match(value: &HeaderValue) -> Result<Precondition, Problem> {
-    let malformed = || Problem::invalid_field("If-Match", IF_MATCH_EXPECTED);
+    let malformed = || Problem::invalid_field("If-Match", IF_MATCH_EXPECTED_FORMAT);
     let text = value.to_str().map_err(|_| malformed())?;
     if text.trim() == "*" {
         return Ok(Precondition::MustExist);

@@ -6,14 +6,14 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue};
 
 const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 /// Maximum length of a client-supplied id.
-const CLIENT_ID_LENGTH_MAX: usize = 128;
+const SUPPLIED_ID_LENGTH_MAX: usize = 128;
 
 /// A request id, either supplied by the client in `X-Request-Id` or generated. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RequestId(Repr);
+pub struct RequestId(RequestIdRepr);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Repr {
+enum RequestIdRepr {
     FromClient(HeaderValue),
     /// Hex digits. Not stored as a `HeaderValue`, because cloning a `HeaderValue` allocates.
     Generated([u8; 32]),
@@ -34,14 +34,16 @@ impl RequestId {
     pub fn from_headers(headers: &HeaderMap) -> RequestId {
         let mut values = headers.get_all(X_REQUEST_ID).iter();
         match (values.next(), values.next()) {
-            (Some(id), None) if is_safe_to_log(id.as_bytes()) => RequestId(Repr::FromClient(id.clone())),
+            (Some(id), None) if is_safe_to_log(id.as_bytes()) => {
+                RequestId(RequestIdRepr::FromClient(id.clone()))
+            }
             _ => RequestId::generate(),
         }
     }
 
     /// Generates an id. It is random, so it does not reveal the request count.
     fn generate() -> RequestId {
-        RequestId(Repr::Generated(hex_digits(rand::random())))
+        RequestId(RequestIdRepr::Generated(hex_digits(rand::random())))
     }
 
     /// Runs `future` with this id as the current request id.
@@ -54,8 +56,8 @@ impl RequestId {
     /// Sets the `X-Request-Id` response header.
     pub fn set_header(self, headers: &mut HeaderMap) {
         let id = match self.0 {
-            Repr::FromClient(id) => id,
-            Repr::Generated(digits) => {
+            RequestIdRepr::FromClient(id) => id,
+            RequestIdRepr::Generated(digits) => {
                 HeaderValue::from_bytes(&digits).expect("hex digits are a valid header value")
             }
         };
@@ -67,8 +69,8 @@ impl fmt::Display for RequestId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Both variants contain only visible ASCII.
         let id = match &self.0 {
-            Repr::FromClient(id) => id.as_bytes(),
-            Repr::Generated(digits) => digits,
+            RequestIdRepr::FromClient(id) => id.as_bytes(),
+            RequestIdRepr::Generated(digits) => digits,
         };
         f.write_str(str::from_utf8(id).unwrap_or_default())
     }
@@ -77,7 +79,7 @@ impl fmt::Display for RequestId {
 /// Returns whether `id` can appear unescaped in logs, JSON and shell commands.
 fn is_safe_to_log(id: &[u8]) -> bool {
     let is_safe_byte = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_.:/+=@".contains(byte);
-    (1..=CLIENT_ID_LENGTH_MAX).contains(&id.len()) && id.iter().all(is_safe_byte)
+    (1..=SUPPLIED_ID_LENGTH_MAX).contains(&id.len()) && id.iter().all(is_safe_byte)
 }
 
 fn hex_digits(number: u128) -> [u8; 32] {

@@ -102,9 +102,9 @@ pub(crate) fn expect_reservation(response: ShardResponse) -> Result<Box<Reservat
 
 /// Extracts the settings and state that determine how a product group is sold: openly, by queue or by
 /// lottery.
-pub(crate) fn expect_access(response: ShardResponse) -> Result<Box<WaitingListsView>, Problem> {
+pub(crate) fn expect_waiting_lists(response: ShardResponse) -> Result<Box<WaitingListsView>, Problem> {
     match response {
-        ShardResponse::WaitingLists(access) => Ok(access),
+        ShardResponse::WaitingLists(waiting_lists) => Ok(waiting_lists),
         other => Err(Problem::unexpected_response(&other)),
     }
 }

@@ -93,7 +93,7 @@ pub(crate) fn currency_input() -> Object {
     string().pattern(Some("^[A-Za-z]{3}$")).examples(["usd"]).build()
 }
 
-pub(crate) fn group() -> Object {
+pub(crate) fn product_group_id() -> Object {
     bounded_string("^[A-Za-z0-9_-]*$", 64).examples(["sneaker"]).build()
 }
 
@@ -240,7 +240,7 @@ pub(crate) fn event_cursor() -> Object {
 }
 
 /// The name of a shard snapshot that was taken for a backup.
-pub(crate) fn cut_snapshot_name() -> Object {
+pub(crate) fn backup_snapshot_name() -> Object {
     string().pattern(Some("^[0-9]{1,10}-[0-9a-f]{16}$")).build()
 }
 
@@ -270,7 +270,7 @@ pub(crate) fn etags() -> Object {
 }
 
 /// The content of a file.
-pub(crate) fn binary() -> Object {
+pub(crate) fn file_content() -> Object {
     string().format(Some(SchemaFormat::KnownFormat(KnownFormat::Binary))).build()
 }
 
@@ -285,7 +285,7 @@ pub(crate) fn refund_source() -> Object {
 }
 
 /// The status of a buyer's place in a queue.
-pub(crate) fn place_status() -> Object {
+pub(crate) fn queue_entry_status() -> Object {
     string().enum_values(Some(["waiting", "admitted", "expired", "done"])).build()
 }
 

@@ -104,10 +104,10 @@ impl StreamTicketKeys {
         expires_at: UnixMillis,
     ) -> Option<TicketBytes> {
         let mut ticket = [0; PAYLOAD_BYTES + SIGNATURE_BYTES];
-        let (head, signature) = ticket.split_at_mut(PAYLOAD_BYTES);
-        head[0] = u8::from(audience == ResponseAudience::Buyer);
-        head[1..].copy_from_slice(&expires_at.0.to_be_bytes());
-        signature.copy_from_slice(&self.signature(subject, head)?);
+        let (payload, signature) = ticket.split_at_mut(PAYLOAD_BYTES);
+        payload[0] = u8::from(audience == ResponseAudience::Buyer);
+        payload[1..].copy_from_slice(&expires_at.0.to_be_bytes());
+        signature.copy_from_slice(&self.signature(subject, payload)?);
         Some(ticket)
     }
 
@@ -115,24 +115,24 @@ impl StreamTicketKeys {
     pub(crate) fn verify(&self, subject: StreamTicketSubject<'_>, ticket: &str) -> Option<ResponseAudience> {
         let mut bytes = [0; PAYLOAD_BYTES + SIGNATURE_BYTES];
         let length = URL_SAFE_NO_PAD.decode_slice(ticket, &mut bytes).ok()?;
-        let (head, signature) = bytes.get(..length)?.split_at_checked(PAYLOAD_BYTES)?;
-        let is_signed = bool::from(signature.ct_eq(&self.signature(subject, head)?));
-        let (audience, expires_at) = head.split_first()?;
+        let (payload, signature) = bytes.get(..length)?.split_at_checked(PAYLOAD_BYTES)?;
+        let is_signed = bool::from(signature.ct_eq(&self.signature(subject, payload)?));
+        let (audience, expires_at) = payload.split_first()?;
         let expires_at = UnixMillis(u64::from_be_bytes(expires_at.try_into().ok()?));
         let audience = if *audience == 1 { ResponseAudience::Buyer } else { ResponseAudience::Observer };
         (is_signed && time::now() < expires_at).then_some(audience)
     }
 
-    fn signature(&self, subject: StreamTicketSubject<'_>, head: &[u8]) -> Option<[u8; SIGNATURE_BYTES]> {
+    fn signature(&self, subject: StreamTicketSubject<'_>, payload: &[u8]) -> Option<[u8; SIGNATURE_BYTES]> {
         let mac = match subject {
             StreamTicketSubject::Stock(id) => {
                 let shard = id.shard(u16::try_from(self.0.len()).unwrap_or(u16::MAX));
-                self.mac(shard, &[head, b"stock ", id.as_bytes()])?
+                self.mac(shard, &[payload, b"stock ", id.as_bytes()])?
             }
             StreamTicketSubject::Reservation(id) => {
                 let mut text = [0; Hyphenated::LENGTH];
                 Uuid::from_bytes(id.0).hyphenated().encode_lower(&mut text);
-                self.mac(id.shard(), &[head, b"reservation ", &text])?
+                self.mac(id.shard(), &[payload, b"reservation ", &text])?
             }
         };
         mac.as_ref().first_chunk().copied()

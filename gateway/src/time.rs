@@ -14,7 +14,7 @@ pub(crate) fn now() -> UnixMillis {
 }
 
 /// Parses an RFC 3339 time with any offset.
-pub(crate) fn parse(text: &str) -> Option<UnixMillis> {
+pub(crate) fn parse_rfc3339(text: &str) -> Option<UnixMillis> {
     if let Ok(time) = text.parse::<jiff::Timestamp>() {
         return u64::try_from(time.as_millisecond()).ok().map(UnixMillis);
     }
@@ -26,7 +26,7 @@ pub(crate) fn parse(text: &str) -> Option<UnixMillis> {
 }
 
 /// Formats a time with millisecond precision.
-pub(crate) fn format(time: UnixMillis) -> humantime::Rfc3339Timestamp {
+pub(crate) fn format_rfc3339(time: UnixMillis) -> humantime::Rfc3339Timestamp {
     humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(time.min(RFC3339_MAX).0))
 }
 
@@ -37,29 +37,29 @@ mod tests {
     #[test]
     fn format_and_parse_round_trip() {
         let time = UnixMillis(1_763_856_000_123);
-        assert_eq!(format(time).to_string(), "2025-11-23T00:00:00.123Z");
-        assert_eq!(parse("2025-11-23T00:00:00.123Z"), Some(time));
-        assert_eq!(parse("2025-11-23T00:00:00Z"), Some(UnixMillis(1_763_856_000_000)));
+        assert_eq!(format_rfc3339(time).to_string(), "2025-11-23T00:00:00.123Z");
+        assert_eq!(parse_rfc3339("2025-11-23T00:00:00.123Z"), Some(time));
+        assert_eq!(parse_rfc3339("2025-11-23T00:00:00Z"), Some(UnixMillis(1_763_856_000_000)));
     }
 
     #[test]
     fn offsets_are_converted_to_utc() {
         for text in ["2025-11-23T01:00:00+01:00", "2025-11-22t18:30:00.000-05:30", "2025-11-23 00:00:00z"] {
-            assert_eq!(parse(text), Some(UnixMillis(1_763_856_000_000)), "{text}");
+            assert_eq!(parse_rfc3339(text), Some(UnixMillis(1_763_856_000_000)), "{text}");
         }
-        assert_eq!(parse("9999-12-31T23:59:59.999Z"), Some(RFC3339_MAX));
+        assert_eq!(parse_rfc3339("9999-12-31T23:59:59.999Z"), Some(RFC3339_MAX));
     }
 
     #[test]
     fn rejects_other_formats() {
         for invalid in ["", "now", "2025-11-23", "2025-11-23T00:00:00", "1969-12-31T23:59:59Z", "1763856000"]
         {
-            assert_eq!(parse(invalid), None, "{invalid}");
+            assert_eq!(parse_rfc3339(invalid), None, "{invalid}");
         }
     }
 
     #[test]
     fn format_clamps_to_year_9999() {
-        assert_eq!(format(UnixMillis::NEVER).to_string(), "9999-12-31T23:59:59.999Z");
+        assert_eq!(format_rfc3339(UnixMillis::NEVER).to_string(), "9999-12-31T23:59:59.999Z");
     }
 }

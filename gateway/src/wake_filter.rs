@@ -60,7 +60,7 @@ pub(crate) fn wrap_connection<F: Future>(future: F) -> impl Future<Output = F::O
 
 /// Runs a closure that reads a body frame. If a wakeup was suppressed meanwhile, also returns its waker. The
 /// caller must wake that waker if the body has more data.
-pub(crate) fn read_frame<T>(read_frame: impl FnOnce() -> T) -> (T, Option<Waker>) {
+pub(crate) fn read_frame_suppressing_wakeups<T>(read_frame: impl FnOnce() -> T) -> (T, Option<Waker>) {
     /// Restores the previous state on drop, including after a panic.
     struct RestoreOnDrop(ReadState);
     impl Drop for RestoreOnDrop {
@@ -116,16 +116,17 @@ pub(crate) mod tests {
         let filtering = captured.expect("the future was polled");
         filtering.wake_by_ref();
         assert_eq!(wakeups(), 1);
-        let ((), suppressed) = read_frame(|| filtering.wake_by_ref());
+        let ((), suppressed) = read_frame_suppressing_wakeups(|| filtering.wake_by_ref());
         assert_eq!(wakeups(), 1);
         suppressed.expect("a wakeup was suppressed").wake();
         assert_eq!(wakeups(), 2);
-        let (((), inner), outer) = read_frame(|| {
+        let (((), inner), outer) = read_frame_suppressing_wakeups(|| {
             filtering.wake_by_ref();
-            read_frame(|| ())
+            read_frame_suppressing_wakeups(|| ())
         });
         assert!(inner.is_none() && outer.is_some() && wakeups() == 2, "nested reads");
-        let panicked = catch_unwind(AssertUnwindSafe(|| read_frame(|| panic!("unreadable body"))));
+        let panicked =
+            catch_unwind(AssertUnwindSafe(|| read_frame_suppressing_wakeups(|| panic!("unreadable body"))));
         assert!(panicked.is_err());
         filtering.wake();
         assert_eq!(wakeups(), 3, "suppression ends after a panic");

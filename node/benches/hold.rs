@@ -61,16 +61,16 @@ fn main() {
         stage_ns: [0; STAGE_NAMES.len()],
     };
     bench.become_leader();
-    let warmup_chunks = MEASURED_CHUNK_COUNT / 10;
-    for chunk in 0..warmup_chunks + MEASURED_CHUNK_COUNT {
-        if chunk == warmup_chunks {
+    let warmup_chunk_count = MEASURED_CHUNK_COUNT / 10;
+    for chunk in 0..warmup_chunk_count + MEASURED_CHUNK_COUNT {
+        if chunk == warmup_chunk_count {
             bench.stage_ns = [0; STAGE_NAMES.len()];
         }
         bench.reserve_chunk(chunk);
     }
-    let holds = (MEASURED_CHUNK_COUNT * CHUNK_SIZE) as f64;
+    let hold_count = (MEASURED_CHUNK_COUNT * CHUNK_SIZE) as f64;
     for (stage, stage_ns) in STAGE_NAMES.iter().zip(bench.stage_ns) {
-        println!("{stage:<20} {:>6.0} ns per hold", stage_ns as f64 / holds);
+        println!("{stage:<20} {:>6.0} ns per hold", stage_ns as f64 / hold_count);
     }
 }
 
@@ -142,11 +142,11 @@ impl Bench {
         for action in proposals {
             let ShardAction::Propose { payload, .. } = action else { continue };
             let log_id = self.next_log_id();
-            let numbered =
+            let batch_with_nonce =
                 self.time_stage(4, |_| node::log_entry::from_payload(&payload).expect("round trip succeeds"));
-            self.apply_baseline(&numbered.batch);
+            self.apply_baseline(&batch_with_nonce.batch);
             self.time_stage(5, |core| {
-                let committed = CommittedEntry { log_id, batch: Some(numbered) };
+                let committed = CommittedEntry { log_id, batch: Some(batch_with_nonce) };
                 core.on_message(reading, ShardMessage::Committed(vec![committed]), &mut actions);
             });
         }

@@ -48,14 +48,14 @@ impl ReservationAttemptCountsReader {
 impl Node {
     /// Sets the function that reads this node's counters. Only the first call has an effect.
     pub fn set_attempt_counts_reader(&self, read: impl Fn() -> AttemptCounts + Send + Sync + 'static) {
-        self.attempt_counters.0.get_or_init(|| Box::new(read));
+        self.reservation_counts_reader.0.get_or_init(|| Box::new(read));
     }
 
     /// Returns the counters of every node. The value is `None` for a node that is down, is slow, or runs a
     /// release too old to report them. Needs no quorum.
     pub async fn attempt_counts(&self) -> BTreeMap<NodeId, Option<AttemptCounts>> {
         let mut counts = BTreeMap::from_iter(self.cluster_view.nodes().into_iter().map(|node| (node, None)));
-        counts.insert(self.config.node, self.attempt_counters.read());
+        counts.insert(self.config.node, self.reservation_counts_reader.read());
         let deadline = Instant::now() + PEER_TIMEOUT;
         let fetch = |peer| async move {
             let response = self.peers.call(peer, 0, call::ATTEMPT_COUNTS, Bytes::new(), deadline).await;

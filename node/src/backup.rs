@@ -168,9 +168,10 @@ impl Node {
         let file = file.ok_or(BackupReadError::FileOutdated)?;
         // An interrupted erasure may not have restored the orders yet, so also check the file's content.
         let no_erasures = Shard::new(shard).erased_buyers();
-        let stored = self.read_archive_file(shard, &file, &no_erasures).await.map_err(unavailable_error)?;
+        let stored_orders =
+            self.read_archive_file(shard, &file, &no_erasures).await.map_err(unavailable_error)?;
         let has_erased_buyer = blocking::run(move || {
-            stored.into_iter().filter(|order| !order.buyer().is_erased()).any(|mut order| {
+            stored_orders.into_iter().filter(|order| !order.buyer().is_erased()).any(|mut order| {
                 erasures.redact_order(id.number, &mut order);
                 order.buyer().is_erased()
             })

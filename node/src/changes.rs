@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn overflow_invalidates() {
+    fn buffer_overflow_reports_that_anything_may_have_changed() {
         let tracker = ChangeTracker::default();
         assert_eq!(tracker.next().now_or_never(), Some(None));
         tracker.record_reservations(changed_reservations(&events(0..CHANGED_RESERVATIONS_MAX as u64 + 1)));

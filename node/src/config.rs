@@ -10,7 +10,7 @@ use engine::ShardId;
 use engine::limits::DRAW_ALLOCATION_ENTRIES_MAX;
 use raft::disk::{Disk, RealDisk};
 use raft::log::{FatalErrorHook, WriteMode};
-use raft::peer::{Tcp, Tls, Transport};
+use raft::peer::{TcpTransport, Tls, Transport};
 use raft::types::NodeId;
 
 use crate::archive::IndexStorage;
@@ -103,8 +103,11 @@ impl Config {
     pub const REPLICA_COUNTS: [u16; 4] = [1, 3, 5, 7];
 
     /// Returns the default for [`Config::replica_count`] in a new cluster with this many storage nodes.
-    pub fn default_replicas(storage_nodes: usize) -> u16 {
-        Config::REPLICA_COUNTS.into_iter().find(|&count| usize::from(count) == storage_nodes).unwrap_or(3)
+    pub fn default_replica_count(storage_node_count: usize) -> u16 {
+        Config::REPLICA_COUNTS
+            .into_iter()
+            .find(|&count| usize::from(count) == storage_node_count)
+            .unwrap_or(3)
     }
 
     pub fn attributes_of(&self, node: NodeId) -> NodeAttributes {
@@ -198,7 +201,7 @@ impl Env {
             disk: Arc::new(RealDisk),
             write_mode: WriteMode::Threads,
             on_fatal: FatalErrorHook::exit_process(),
-            transport: Arc::new(Tcp),
+            transport: Arc::new(TcpTransport),
             tls: None,
             archive_index: IndexStorage::Disk,
             beacon: Beacon::default(),

@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use engine::ShardId;
-use raft::remedy;
+use raft::operator_advice;
 
 /// Error starting a node.
 #[derive(Debug, thiserror::Error)]
@@ -32,7 +32,7 @@ pub enum Error {
         "the log of shard {shard} starts after entry {purged_index}, but no snapshot in {path} covers that entry: \
          a snapshot file is missing; {remedy}",
         path = .path.display(),
-        remedy = remedy::FOR_MISSING_FILES
+        remedy = operator_advice::MISSING_FILES_ADVICE
     )]
     MissingSnapshot {
         shard: ShardId,

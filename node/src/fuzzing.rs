@@ -20,15 +20,15 @@ use crate::membership::status::{PeerStatus, StatusRequest};
 use crate::product_cache::ChangesPage;
 use crate::remote_cache::poller::ChangesPollRequest;
 use crate::route::{ForwardRequest, ForwardResponse};
-use crate::{ReplaceStage, log_entry};
+use crate::{ReplicaChangeStage, log_entry};
 
 /// Splits `bytes` into peer frames and tries every decoder on each. Returns the number of successful decodes.
 pub fn decode_peer_stream(bytes: &[u8]) -> usize {
-    raft::fuzzing::decode_stream(bytes, count_decodable)
+    raft::fuzzing::decode_stream(bytes, count_accepting_decoders)
 }
 
 /// Returns the number of RPC message types that `body` decodes as.
-fn count_decodable(body: &[u8]) -> usize {
+fn count_accepting_decoders(body: &[u8]) -> usize {
     let call_body = body.get(1..).unwrap_or_default();
     let results = [
         codec::decode::<ForwardRequest>(call_body).is_ok(),
@@ -39,7 +39,7 @@ fn count_decodable(body: &[u8]) -> usize {
         codec::decode::<StatusRequest>(call_body).is_ok(),
         codec::decode::<PeerStatus>(body).is_ok(),
         codec::decode::<MembershipChangeRequest>(call_body).is_ok(),
-        codec::decode::<ReplaceStage>(body).is_ok(),
+        codec::decode::<ReplicaChangeStage>(body).is_ok(),
         codec::decode::<ReplacementUpdate>(call_body).is_ok(),
         codec::decode::<Option<String>>(body).is_ok(),
         codec::decode::<FeedRequest>(call_body).is_ok(),
@@ -47,7 +47,7 @@ fn count_decodable(body: &[u8]) -> usize {
         codec::decode::<StoredClusterView>(body).is_ok(),
         codec::decode::<Option<Members>>(body).is_ok(),
         codec::decode::<NodeReport>(body).is_ok(),
-        codec::decode::<(u64, BTreeMap<u16, ReplaceStage>)>(body).is_ok(),
+        codec::decode::<(u64, BTreeMap<u16, ReplicaChangeStage>)>(body).is_ok(),
         codec::decode::<JournalRequest>(call_body).is_ok(),
         codec::decode::<FetchResponse>(body).is_ok(),
         codec::decode::<UnitsRequest>(call_body).is_ok(),
@@ -86,7 +86,7 @@ mod tests {
     const CASE_COUNT: u64 = 30_000;
 
     /// Returns a random sample with zero to three random mutations.
-    fn mutate(rng: &mut SeededRng, samples: &[Vec<u8>]) -> Vec<u8> {
+    fn random_mutated_sample(rng: &mut SeededRng, samples: &[Vec<u8>]) -> Vec<u8> {
         let mut bytes = samples[rng.next_below(samples.len())].clone();
         for _ in 0..rng.next_below(4) {
             let offset = rng.next_below(bytes.len());
@@ -108,7 +108,7 @@ mod tests {
         samples.iter().for_each(|sample| assert!(decodes(sample), "unmodified sample must decode"));
         let mut rejected_count = 0;
         for seed in 0..CASE_COUNT {
-            let bytes = mutate(&mut SeededRng(seed), samples);
+            let bytes = random_mutated_sample(&mut SeededRng(seed), samples);
             let mut is_valid = false;
             let peak_bytes = measure(|| is_valid = decodes(&bytes)).bytes_max;
             let limit = (MEMORY_BASE_BYTES + MEMORY_PER_INPUT_BYTE * bytes.len()) as u64;
@@ -128,7 +128,7 @@ mod tests {
     #[test]
     fn mutated_frames_decode_safely() {
         let samples: Vec<Vec<u8>> =
-            samples::frames().into_iter().filter(|frame| decode_peer_stream(frame) > 0).collect();
+            samples::encoded_samples().into_iter().filter(|frame| decode_peer_stream(frame) > 0).collect();
         assert!(samples.len() > 20, "{} samples", samples.len());
         fuzz_decoder(&samples, |bytes| decode_peer_stream(bytes) > 0);
     }

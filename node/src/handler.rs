@@ -22,7 +22,7 @@ use crate::audit::{consistency_check, log_loss_check, report};
 use crate::call;
 use crate::cluster_view::ClusterView;
 use crate::delivery::DeliveryStatus;
-use crate::failover::disk_space::{DiskShortage, is_journal_failing};
+use crate::failover::disk_space::{DiskShortageReceiver, is_journal_failing};
 use crate::journal::repair;
 use crate::lanes::LanesHandle;
 use crate::membership::coordinator::MembershipCoordinator;
@@ -39,7 +39,7 @@ use crate::shard::request::{LeaderReply, NotExecutedReason};
 use crate::shard::state_machine::{Raft, ShardStateMachine};
 
 pub(crate) struct NodeHandler {
-    pub(crate) node: NodeId,
+    pub(crate) node_id: NodeId,
     /// HTTP address for clients.
     pub(crate) http_address: String,
     /// The newest state machine version that this node supports.
@@ -59,10 +59,10 @@ pub(crate) struct NodeHandler {
     pub(crate) lanes: LanesHandle,
     pub(crate) delivery_status: DeliveryStatus,
     /// Reads the HTTP layer's counters of reservation and purchase requests.
-    pub(crate) attempt_counters: ReservationAttemptCountsReader,
+    pub(crate) attempt_counts_reader: ReservationAttemptCountsReader,
     pub(crate) remote_reads: RemoteReadState,
     pub(crate) is_short_of_memory: Arc<AtomicBool>,
-    pub(crate) disk_shortage: DiskShortage,
+    pub(crate) disk_shortage: DiskShortageReceiver,
     /// Cancelled when a graceful shutdown starts.
     pub(crate) draining: CancellationToken,
 }
@@ -88,7 +88,7 @@ impl NodeHandler {
     async fn handle_status(&self, body: &[u8]) -> Result<Bytes, Refusal> {
         let request = codec::decode(body).map_err(Refusal::failed)?;
         let status = status::local_status(
-            self.node,
+            self.node_id,
             &self.http_address,
             &self.peers,
             &self.registry,
@@ -111,7 +111,7 @@ impl NodeHandler {
         match kind {
             call::LEADER_INFO => Ok(codec::encode(&leader_info_response(&replica.leader_info)).into()),
             call::NODE_TIME => Ok(codec::encode(&node_time(replica).await?).into()),
-            call::STATE_HASHES => consistency_check::handle_request(replica, body).await,
+            call::STATE_HASHES => consistency_check::handle_hashes_request(replica, body).await,
             call::MATCH_INDEX => Ok(codec::encode(&self.match_index(from, replica.shard.0)).into()),
             call::JOURNAL => repair::handle_call(replica, body).await,
             call::ARCHIVE => self.archive.handle_call(replica, body).await,
@@ -119,7 +119,7 @@ impl NodeHandler {
             call::REPLICA_REPORT => report::handle_request(replica, body).await,
             call::REPLICA_REPORT_PAGE => report::handle_page_request(replica, body),
             call::REPLACEMENT_STEP => {
-                replace::handle_request(replica, &self.peers, &self.archive, body).await
+                replace::handle_replacement_step(replica, &self.peers, &self.archive, body).await
             }
             _ => Err(Refusal::UnknownCallKind),
         }
@@ -130,11 +130,11 @@ impl PeerRequestHandler for NodeHandler {
     type StateMachine = ShardStateMachine;
     type Sink = SnapshotWriter;
 
-    fn raft(&self, shard: u16) -> Option<Raft> {
+    fn raft_group(&self, shard: u16) -> Option<Raft> {
         self.replica(shard).map(|replica| replica.raft.clone())
     }
 
-    fn vote(&self, shard: u16) -> Option<Option<Vote>> {
+    fn latest_vote(&self, shard: u16) -> Option<Option<Vote>> {
         self.replica(shard).map(|replica| replica.leadership_check.local_vote())
     }
 
@@ -197,14 +197,14 @@ impl PeerRequestHandler for NodeHandler {
             call::STATE_MACHINE_VERSION => return Ok(codec::encode(&self.max_state_machine_version).into()),
             call::CAN_LEAD => return Ok(codec::encode(&self.can_accept_leadership()).into()),
             call::REQUEST_LANE_STOCK => return self.lanes.handle_call(&body).await,
-            call::ATTEMPT_COUNTS => return self.attempt_counters.handle_call(),
+            call::ATTEMPT_COUNTS => return self.attempt_counts_reader.handle_call(),
             call::MEMORY_SHORTAGE => {
                 return Ok(codec::encode(&self.is_short_of_memory.load(Ordering::Relaxed)).into());
             }
             call::REPLACEMENT_HISTORY => {
                 let update = codec::decode(&body).map_err(Refusal::failed)?;
                 let conflict =
-                    replace::record_replacements(self.node, &self.registry, &self.peers, update).await?;
+                    replace::record_replacements(self.node_id, &self.registry, &self.peers, update).await?;
                 return Ok(codec::encode(&conflict).into());
             }
             _ => {}

@@ -56,10 +56,10 @@ impl Node {
     }
 
     /// Returns this node's term and leadership in each shard that it has a replica of.
-    pub fn group_statuses(&self) -> impl Iterator<Item = (ShardId, RaftGroupStatus)> {
+    pub fn raft_group_statuses(&self) -> impl Iterator<Item = (ShardId, RaftGroupStatus)> {
         let ack_age_max = self.config.timing.election_max * 2;
         self.replicas
-            .all()
+            .open_replicas()
             .into_iter()
             .map(move |replica| (replica.shard, leadership::group_status(&replica.raft, ack_age_max)))
     }
@@ -73,7 +73,7 @@ impl Node {
 
     /// Returns, for each local replica, the number of log entries that are not yet applied.
     pub fn apply_lags(&self) -> impl Iterator<Item = (ShardId, u64)> {
-        self.replicas.all().into_iter().map(|replica| {
+        self.replicas.open_replicas().into_iter().map(|replica| {
             let last_index = replica.raft.metrics().borrow_watched().last_log_index.unwrap_or(0);
             (replica.shard, last_index.saturating_sub(replica.stats.applied_index()))
         })
@@ -81,7 +81,7 @@ impl Node {
 
     /// Returns each follower's lag in entries, for every shard that this node leads.
     pub fn replication_lags(&self) -> impl Iterator<Item = (ShardId, NodeId, u64)> {
-        self.replicas.all().into_iter().flat_map(|replica| {
+        self.replicas.open_replicas().into_iter().flat_map(|replica| {
             leadership::follower_lags(&replica.raft)
                 .into_iter()
                 .map(move |(node, lag)| (replica.shard, node, lag))

@@ -64,7 +64,7 @@ pub use config::{Config, Env, NodeAttributes, RaftTiming, Role};
 pub use error::Error;
 pub use failover::leadership::RaftGroupStatus;
 pub use lanes::LaneStats;
-pub use membership::change::ReplaceStage;
+pub use membership::change::ReplicaChangeStage;
 pub use membership::layout::{ActiveChange, ClusterChange, ClusterLayout, LayoutNode, PlannedMove};
 pub use membership::replace::{NodeReplacement, ReplaceError, ReplaceProgress};
 pub use membership::requests::{ChangeError, ChangeProgress, ShardMove};

@@ -9,12 +9,12 @@ use raft::types::Payload;
 const NONCE_BYTES: usize = 8;
 /// Bytes per unit of [`command_weight`]. A command's encoding, including its idempotency key and deadline,
 /// takes at most its weight times this size.
-pub(crate) const COMMAND_BYTES_MAX: usize = 512;
+pub(crate) const BYTES_PER_WEIGHT_UNIT: usize = 512;
 
 /// Upper bound on the bytes that the idempotency key, the deadline and the entry header add to a command.
-const OVERHEAD_BYTES: usize = 72;
+const COMMAND_OVERHEAD_BYTES: usize = 72;
 
-/// Returns the size of a command in units of [`COMMAND_BYTES_MAX`]. Batches are split by weight so that each
+/// Returns the size of a command in units of [`BYTES_PER_WEIGHT_UNIT`]. Batches are split by weight so that each
 /// entry fits in the log.
 pub(crate) fn command_weight(command: &Command) -> usize {
     // A `Reserve` command without `reference` or `metadata` always has weight 1, so skip measuring it.
@@ -24,7 +24,7 @@ pub(crate) fn command_weight(command: &Command) -> usize {
     {
         return 1;
     }
-    (OVERHEAD_BYTES + codec::encoded_len(command)).div_ceil(COMMAND_BYTES_MAX)
+    (COMMAND_OVERHEAD_BYTES + codec::encoded_len(command)).div_ceil(BYTES_PER_WEIGHT_UNIT)
 }
 
 /// A batch with a nonce. The node that proposed the batch uses the nonce to recognize the committed entry.
@@ -208,20 +208,20 @@ mod tests {
             };
             let bytes = encode(u64::MAX, &batch).len();
             let command = &batch.proposals[0].command;
-            assert!(bytes <= command_weight(command) * COMMAND_BYTES_MAX, "{bytes} bytes: {command:?}");
+            assert!(bytes <= command_weight(command) * BYTES_PER_WEIGHT_UNIT, "{bytes} bytes: {command:?}");
         }
     }
 
     #[test]
-    fn round_trips_and_rejects_truncation() {
+    fn entry_round_trips_and_truncated_entry_is_rejected() {
         let batch = Batch {
             now: UnixMillis(7),
             state_machine_version: 1,
             proposals: longest_commands().map(Proposal::new).to_vec(),
         };
         let bytes = encode(42, &batch);
-        let numbered = decode(&bytes).expect("valid entry");
-        assert_eq!((numbered.nonce, numbered.batch), (42, batch));
+        let decoded = decode(&bytes).expect("valid entry");
+        assert_eq!((decoded.nonce, decoded.batch), (42, batch));
         for length in 0..bytes.len() {
             assert!(decode(&bytes[..length]).is_err(), "{length} bytes");
         }

@@ -42,25 +42,28 @@ pub(crate) async fn run(
 ) {
     let mut was_short = false;
     while stop.run_until_cancelled(sleep(POLL_INTERVAL)).await.is_some() {
-        let groups =
-            Vec::from_iter(replicas.all().into_iter().map(|replica| (replica.membership.get(), replica)));
-        let is_member = |node: &NodeId| groups.iter().any(|(members, _)| members.contains(*node));
+        let members_and_replicas = Vec::from_iter(
+            replicas.open_replicas().into_iter().map(|replica| (replica.membership.get(), replica)),
+        );
+        let is_member =
+            |node: &NodeId| members_and_replicas.iter().any(|(members, _)| members.contains(*node));
         let polls = peers
             .connected_nodes()
             .into_iter()
             .filter(is_member)
             .map(|node| poll_peer_shortage(&peers, node));
         let Some(short_peers) = stop.run_until_cancelled(join_all(polls)).await else { return };
-        let own = is_short_of_memory.load(Ordering::Relaxed).then_some(own_id).filter(is_member);
-        let short_nodes: BTreeSet<NodeId> = short_peers.into_iter().flatten().chain(own).collect();
-        for (members, replica) in &groups {
+        let own_id_if_short = is_short_of_memory.load(Ordering::Relaxed).then_some(own_id).filter(is_member);
+        let short_nodes: BTreeSet<NodeId> =
+            short_peers.into_iter().flatten().chain(own_id_if_short).collect();
+        for (members, replica) in &members_and_replicas {
             let is_short = members.nodes().any(|node| short_nodes.contains(&node));
             if replica.is_short_of_memory.swap(is_short, Ordering::Relaxed) != is_short {
                 let message = InternalWork::Message(ShardMessage::MemoryShortage(is_short));
                 replica.while_open(async { replica.inbox.push_work(message) }).await;
             }
         }
-        let short_node = own.or(short_nodes.first().copied());
+        let short_node = own_id_if_short.or(short_nodes.first().copied());
         if std::mem::replace(&mut was_short, short_node.is_some()) == short_node.is_some() {
             continue;
         }

@@ -21,7 +21,7 @@ use crate::archive::Archive;
 use crate::attempt_counts::ReservationAttemptCountsReader;
 use crate::cluster_view::ClusterView;
 use crate::delivery::DeliveryStatus;
-use crate::failover::disk_space::DiskShortage;
+use crate::failover::disk_space::DiskShortageReceiver;
 use crate::failover::leadership;
 use crate::lanes::LanesHandle;
 use crate::membership::coordinator::MembershipCoordinator;
@@ -37,7 +37,7 @@ use crate::shard::stats::ShardStats;
 use crate::waiting_lists::{Beacon, BeaconFetchStats};
 
 /// Interval between checks for connected peers during the shutdown leadership transfer.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const PEER_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 pub struct Node {
     pub(crate) config: Config,
@@ -46,7 +46,7 @@ pub struct Node {
     pub(crate) cluster_view: ClusterView,
     pub(crate) router: Router,
     /// Records and carries out cluster changes: adding nodes, removing nodes and rebalancing.
-    pub(crate) coordinator: MembershipCoordinator,
+    pub(crate) membership_coordinator: MembershipCoordinator,
     pub(crate) product_cache: Arc<ProductCache>,
     /// Cached reads of the shards that this node does not serve.
     pub(crate) remote_cache: RemoteShardCache,
@@ -55,20 +55,20 @@ pub struct Node {
     pub(crate) payment_tasks: Arc<PaymentTaskQueue>,
     pub(crate) peers: PeerPool,
     /// The recorded identities of this node and its peers, and the history of node replacements.
-    pub(crate) registry: PeerRegistry,
-    pub(crate) server: Server,
+    pub(crate) peer_registry: PeerRegistry,
+    pub(crate) peer_server: Server,
     pub(crate) log: Log,
-    pub(crate) disk_shortage: DiskShortage,
+    pub(crate) disk_shortage: DiskShortageReceiver,
     pub(crate) snapshots: SnapshotStore,
     pub(crate) archive: Archive,
     pub(crate) delivery_status: DeliveryStatus,
     /// Reads the HTTP layer's counters of reservation and purchase requests.
-    pub(crate) attempt_counters: ReservationAttemptCountsReader,
+    pub(crate) reservation_counts_reader: ReservationAttemptCountsReader,
     /// The state of the reads that this node sends to, or serves for, other nodes.
     pub(crate) remote_reads: RemoteReadState,
     pub(crate) is_short_of_memory: Arc<AtomicBool>,
     /// The public randomness beacon whose signatures decide draws (lotteries).
-    pub(crate) beacon: Beacon,
+    pub(crate) randomness_beacon: Beacon,
     pub(crate) beacon_fetch_stats: Arc<BeaconFetchStats>,
     /// The task that opens and deletes replicas.
     pub(crate) replica_lifecycle_task: JoinHandle<()>,
@@ -153,7 +153,7 @@ impl Node {
     /// Waits until a peer reports that this node was replaced or is registered with a different data
     /// directory, and returns the reason. The node's data is then invalid, so the process must exit.
     pub async fn wait_for_eviction(&self) -> String {
-        self.registry.wait_for_eviction().await
+        self.peer_registry.wait_for_eviction().await
     }
 
     /// Returns whether this node and its connected peers form a quorum of at least one shard. If not, the
@@ -190,7 +190,7 @@ impl Node {
     }
 
     async fn wait_until_isolated(&self) {
-        let mut ticks = tokio::time::interval(POLL_INTERVAL);
+        let mut ticks = tokio::time::interval(PEER_CHECK_INTERVAL);
         while !self.peers.connected_nodes().is_empty() {
             ticks.tick().await;
         }
@@ -199,15 +199,15 @@ impl Node {
     /// Stops all components in order and waits for them. All acknowledged writes are on disk.
     pub async fn stop(self) {
         self.stop.cancel();
-        self.server.shutdown().await;
+        self.peer_server.shutdown().await;
         // A panic in the task aborts the process, so an error means that its runtime is gone.
         let _finished = self.replica_lifecycle_task.await;
-        for replica in self.replicas.all() {
+        for replica in self.replicas.open_replicas() {
             replica.stop().await;
         }
         self.peers.shutdown().await;
         drop(self.router);
-        drop(self.coordinator);
+        drop(self.membership_coordinator);
         self.tasks.close();
         self.tasks.wait().await;
         self.log.close().await;

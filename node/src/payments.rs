@@ -86,7 +86,7 @@ impl PaymentWorker {
         let deps = SagaDeps {
             task_queue: Arc::clone(&node.payment_tasks),
             provider: Arc::clone(&provider_handle.provider),
-            journal: Arc::new(NodeJournal(Arc::downgrade(node))),
+            report_writer: Arc::new(NodeReportWriter(Arc::downgrade(node))),
             clock: Arc::new(move |shard| {
                 weak_node.upgrade().map_or(UnixMillis(0), |node| node.log_time(shard))
             }),
@@ -109,9 +109,9 @@ impl PaymentWorker {
 }
 
 /// Submits the results of payment tasks to the Raft log through this node, as long as the node exists.
-struct NodeJournal(Weak<Node>);
+struct NodeReportWriter(Weak<Node>);
 
-impl ReportWriter for NodeJournal {
+impl ReportWriter for NodeReportWriter {
     async fn write_report(
         &self,
         shard: ShardId,

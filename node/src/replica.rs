@@ -153,7 +153,7 @@ impl Replica {
             let path = deps.snapshots.dir().to_owned();
             return Err(Error::MissingSnapshot { shard, purged_index: purged.index, path });
         }
-        let core = ShardCore::new(*engine, snapshot_end, generate_randomness())
+        let core = ShardCore::new(*engine, snapshot_end, generate_random_seeds())
             .with_entry_bytes_max(deps.entry_bytes_max)
             .with_payment_admission(SharedPaymentAdmission::clone(&deps.payment_admission));
         let journal =
@@ -191,7 +191,7 @@ impl Replica {
         let waiting_list_tasks = inventory_deps.waiting_list_tasks.subscribe();
         spawn_local(actors::run(InventoryActor::new(core, inventory_deps)));
         spawn_local(actors::run(expiry));
-        let machine = ShardStateMachine::new(
+        let shard_state_machine = ShardStateMachine::new(
             shard,
             Arc::clone(&inbox),
             deps.snapshots.clone(),
@@ -199,7 +199,7 @@ impl Replica {
             meta.as_ref(),
         )
         .with_max_state_machine_version(deps.config.max_state_machine_version);
-        let (state_machine_dropped, tombstone) = (machine.dropped_token(), slot.tombstone());
+        let (state_machine_dropped, tombstone) = (shard_state_machine.dropped_token(), slot.tombstone());
         // A tombstone means that this node was once removed from the shard. The replica must not start
         // elections until it sees a membership newer than that removal. `members::publish` then enables them.
         let raft_config = openraft::Config { enable_elect: tombstone.is_none(), ..deps.raft_config.clone() };
@@ -208,13 +208,13 @@ impl Replica {
             Arc::new(raft_config),
             NetworkFactory::<SnapshotFile>::new(deps.peers.clone(), shard.0, membership.clone()),
             shard_log,
-            machine,
+            shard_state_machine,
         )
         .await;
         let raft = match started {
             Ok(raft) => raft,
             Err(fatal) => {
-                stop_actor(shard, &inbox, &journal).await;
+                stop_actors_and_close_journal(shard, &inbox, &journal).await;
                 return Err(Error::Raft { shard, reason: fatal.to_string() });
             }
         };
@@ -260,7 +260,7 @@ impl Replica {
         if let Err(error) = self.raft.shutdown().await {
             tracing::warn!(shard = %self.shard, %error, "the Raft group did not shut down cleanly");
         }
-        stop_actor(self.shard, &self.inbox, &self.journal).await;
+        stop_actors_and_close_journal(self.shard, &self.inbox, &self.journal).await;
     }
 
     /// After [`Replica::stop`], waits until openraft can no longer send entries or a snapshot to the inbox.
@@ -272,7 +272,7 @@ impl Replica {
 
 /// Stops the inventory actor and closes the journal (the shard's event files). Stopping the inventory actor
 /// also stops the expiry actor.
-async fn stop_actor(shard: ShardId, inbox: &ShardInbox, journal: &Journal) {
+async fn stop_actors_and_close_journal(shard: ShardId, inbox: &ShardInbox, journal: &Journal) {
     let (done, stopped) = oneshot::channel();
     inbox.push_work(InternalWork::Stop(done));
     if stopped.await.is_err() {
@@ -282,7 +282,7 @@ async fn stop_actor(shard: ShardId, inbox: &ShardInbox, journal: &Journal) {
     journal.close().await;
 }
 
-fn generate_randomness() -> RandomSeeds {
+fn generate_random_seeds() -> RandomSeeds {
     let nonce = uuid::Uuid::new_v4().as_u64_pair();
     RandomSeeds {
         secret: ShardSecret(uuid::Uuid::new_v4().into_bytes()),

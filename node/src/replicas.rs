@@ -140,7 +140,7 @@ impl Replicas {
     }
 
     /// Returns the open replicas, in shard order.
-    pub(crate) fn all(&self) -> Vec<Arc<Replica>> {
+    pub(crate) fn open_replicas(&self) -> Vec<Arc<Replica>> {
         self.slots.iter().filter_map(ReplicaSlot::replica).collect()
     }
 
@@ -157,7 +157,7 @@ impl Replicas {
         let mut started: BTreeMap<ShardId, Weak<Replica>> = BTreeMap::new();
         let mut running = FuturesUnordered::new();
         loop {
-            for replica in self.all() {
+            for replica in self.open_replicas() {
                 let previous = started.insert(replica.shard, Arc::downgrade(&replica));
                 if previous.is_none_or(|previous| previous.as_ptr() != Arc::as_ptr(&replica)) {
                     let future = task(Arc::clone(&replica));

@@ -56,7 +56,7 @@ pub enum Error {
 pub struct VerifiedSnapshot {
     /// Last log index that the snapshot covers.
     pub log_index: u64,
-    pub bytes: u64,
+    pub size_bytes: u64,
     pub crc32c: u32,
     /// Sequence number of the newest event that the snapshot reflects.
     pub event_sequence: u64,
@@ -106,10 +106,10 @@ pub fn verify_snapshot(path: &Path, shard: ShardId) -> Result<VerifiedSnapshot, 
     let file = SnapshotFile::open(&RealDisk, path, shard)?;
     let state = state_machine::load_snapshot(shard, &file, MAX_STATE_MACHINE_VERSION)
         .map_err(|source| Error::State { path: path.to_owned(), source })?;
-    let (bytes, crc32c) = file_size_and_crc32c(path).map_err(io_error("read", path))?;
+    let (size_bytes, crc32c) = file_size_and_crc32c(path).map_err(io_error("read", path))?;
     Ok(VerifiedSnapshot {
         log_index: file.meta().last_log_id.map_or(0, |last| last.index),
-        bytes,
+        size_bytes,
         crc32c,
         event_sequence: state.event_sequence(),
         acknowledged_sequence: acknowledged_sequence(&state),
@@ -147,7 +147,7 @@ pub fn restore(config: &Config, backup: &BackupFiles) -> Result<(), Error> {
         std::fs::remove_dir_all(&staging).map_err(io_error("remove", &staging))?;
     }
     let owner =
-        DataDirOwner { cluster: config.cluster.clone(), node: config.node, shards: config.shard_count };
+        DataDirOwner { cluster: config.cluster.clone(), node: config.node, shard_count: config.shard_count };
     let data_dir = DataDir::open(&disk, &staging, &owner)?;
     let store = SnapshotStore::open(Arc::clone(&disk), &data_dir.snapshot_dir())?;
     let placements = config.initial_placement();
@@ -208,7 +208,7 @@ fn copy_snapshot(
     state_machine::load_snapshot(shard, &file, MAX_STATE_MACHINE_VERSION)
         .map_err(|source| Error::State { path: path.to_owned(), source })?;
     let index = file.meta().last_log_id.map_or(0, |last| last.index);
-    let mut writer = store.create(shard, initial_meta(index, members))?;
+    let mut writer = store.create(shard, initial_snapshot_meta(index, members))?;
     let mut offset = 0;
     loop {
         let bytes = file.read_at(offset, READ_CHUNK_BYTES)?;
@@ -223,7 +223,7 @@ fn copy_snapshot(
 }
 
 /// Returns the metadata of a new cluster's initial snapshot, which has term 0 and no leader.
-fn initial_meta(index: u64, members: &BTreeMap<NodeId, String>) -> SnapshotMeta {
+fn initial_snapshot_meta(index: u64, members: &BTreeMap<NodeId, String>) -> SnapshotMeta {
     let last_log_id = LogId::new(LeaderId { term: 0, node_id: 0 }, index);
     let nodes: BTreeMap<NodeId, BasicNode> =
         members.iter().map(|(&node, address)| (node, BasicNode::new(address))).collect();

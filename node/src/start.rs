@@ -7,9 +7,9 @@ use std::sync::atomic::AtomicBool;
 use futures_util::future::{LocalBoxFuture, join_all, try_join};
 use raft::data_dir::{DataDir, DataDirOwner};
 use raft::disk::Disk;
+use raft::fatal_exit::abort_on_panic;
 use raft::log::{self, Log};
 use raft::peer::{self, Listener, PeerPool, PeerRegistry, Server};
-use raft::process::abort_on_panic;
 use raft::snapshot::SnapshotStore;
 use raft::types::NodeId;
 use tokio::sync::watch;
@@ -98,13 +98,16 @@ impl Node {
             transport,
             tls,
             archive_index,
-            beacon,
+            beacon: randomness_beacon,
             draw_entries_per_command,
         } = env;
-        let owner =
-            DataDirOwner { cluster: config.cluster.clone(), node: config.node, shards: config.shard_count };
+        let owner = DataDirOwner {
+            cluster: config.cluster.clone(),
+            node: config.node,
+            shard_count: config.shard_count,
+        };
         let data_dir = DataDir::open(&disk, &config.data_dir, &owner)?;
-        let options = log::Options {
+        let log_options = log::Options {
             segment_bytes: config.segment_bytes,
             cache_bytes: config.cache_bytes,
             write_mode,
@@ -115,7 +118,7 @@ impl Node {
         // The snapshots start loading first, on other threads, because opening the log blocks this thread on
         // disk I/O.
         let (saved_states, log) = try_join(SavedState::load_all(&snapshots, &config), async {
-            let log = Log::open(disk.clone(), &data_dir.log_dir(), options)?;
+            let log = Log::open(disk.clone(), &data_dir.log_dir(), log_options)?;
             data_dir.mark_log_created(&*disk)?;
             Ok(log)
         })
@@ -123,20 +126,20 @@ impl Node {
         let archive = Archive::open(disk.clone(), data_dir.path(), config.shard_count, archive_index)
             .map_err(Error::State)?;
         let delivery_status = DeliveryStatus::default();
-        let attempt_counters = ReservationAttemptCountsReader::default();
+        let attempt_counts_reader = ReservationAttemptCountsReader::default();
         let remote_reads = RemoteReadState::new(config.shard_count);
         let is_short_of_memory = Arc::new(AtomicBool::new(false));
         let product_cache = Arc::new(ProductCache::default());
         let (lanes, lane_requests) = LanesHandle::new();
         let payment_tasks = Arc::new(PaymentTaskQueue::default());
-        let registry = PeerRegistry::open(disk.clone(), data_dir.path(), data_dir.instance_id())?;
+        let peer_registry = PeerRegistry::open(disk.clone(), data_dir.path(), data_dir.instance_id())?;
         let peer_options = peer::Options {
-            registry: registry.clone(),
+            registry: peer_registry.clone(),
             transport,
             tls,
             ..peer::Options::new(config.cluster.clone(), config.node)
         };
-        let peers = PeerPool::new(peer_options.clone(), peer_addresses(&config, &registry));
+        let peers = PeerPool::new(peer_options.clone(), peer_addresses(&config, &peer_registry));
         let replicas = Replicas::new(&config, &log);
         let store = ReplicaStore {
             disk: Arc::clone(&disk),
@@ -145,9 +148,14 @@ impl Node {
             archive: archive.clone(),
         };
         store.recover(replicas.slots()).await.map_err(Error::Deletion)?;
-        let cluster_view =
-            ClusterView::open(Arc::clone(&disk), &config, replicas.clone(), peers.clone(), registry.clone())
-                .map_err(Error::State)?;
+        let cluster_view = ClusterView::open(
+            Arc::clone(&disk),
+            &config,
+            replicas.clone(),
+            peers.clone(),
+            peer_registry.clone(),
+        )
+        .map_err(Error::State)?;
         let deps = ReplicaDeps {
             config: config.clone(),
             raft_config: config.raft_config().validate()?,
@@ -163,7 +171,7 @@ impl Node {
         let lifecycle =
             ReplicaLifecycle { deps, store, replicas: replicas.clone(), cluster_view: cluster_view.clone() };
         if let Err(error) = lifecycle.open_at_startup(saved_states).await {
-            join_all(replicas.all().iter().map(|replica| replica.stop())).await;
+            join_all(replicas.open_replicas().iter().map(|replica| replica.stop())).await;
             peers.shutdown().await;
             log.close().await;
             return Err(error);
@@ -183,60 +191,60 @@ impl Node {
             Arc::clone(&product_cache),
         );
         let router = Router::start(&replicas, &peers, &tasks, &stop);
-        let coordinator = MembershipCoordinator {
+        let membership_coordinator = MembershipCoordinator {
             config: Arc::new(config.clone()),
             replicas: replicas.clone(),
             cluster_view: cluster_view.clone(),
             router: router.clone(),
             peers: peers.clone(),
-            registry: registry.clone(),
+            registry: peer_registry.clone(),
             archive: archive.clone(),
             stages: Arc::default(),
         };
         let handler = NodeHandler {
-            coordinator: coordinator.clone(),
-            node: config.node,
+            coordinator: membership_coordinator.clone(),
+            node_id: config.node,
             http_address: config.http_address.clone(),
             max_state_machine_version: config.max_state_machine_version,
             replicas: replicas.clone(),
             cluster_view: cluster_view.clone(),
             peers: peers.clone(),
-            registry: registry.clone(),
+            registry: peer_registry.clone(),
             snapshots: snapshots.clone(),
             archive: archive.clone(),
             remote_cache: remote_cache.clone(),
             lanes: lanes.clone(),
             delivery_status: delivery_status.clone(),
-            attempt_counters: attempt_counters.clone(),
+            attempt_counts_reader: attempt_counts_reader.clone(),
             remote_reads: remote_reads.clone(),
             is_short_of_memory: Arc::clone(&is_short_of_memory),
             disk_shortage: disk_monitor.shortage_sender.subscribe(),
             draining: draining.clone(),
         };
-        let server = Server::start(listener, Arc::new(handler), peer_options).map_err(Error::Listen)?;
+        let peer_server = Server::start(listener, Arc::new(handler), peer_options).map_err(Error::Listen)?;
         peers.connect_all().expect("peers are not shut down during startup");
         let node = Node {
             config,
             replicas,
             cluster_view,
             router,
-            coordinator,
+            membership_coordinator,
             product_cache,
             remote_cache,
             lanes,
             payment_tasks,
             peers,
-            registry,
-            server,
+            peer_registry,
+            peer_server,
             log,
             disk_shortage,
             snapshots,
             archive,
             delivery_status,
-            attempt_counters,
+            reservation_counts_reader: attempt_counts_reader,
             remote_reads,
             is_short_of_memory,
-            beacon,
+            randomness_beacon,
             beacon_fetch_stats: Arc::default(),
             replica_lifecycle_task: spawn_local(abort_on_panic(
                 lifecycle.run(replica_lifecycle_stop.clone()),
@@ -265,10 +273,10 @@ impl Node {
         self.spawn(leadership::watch_groups(replicas(), stop()));
         self.spawn(cluster_view().run(stop()));
         self.spawn(leadership::balance_leaders(replicas(), cluster_view(), peers(), draining()));
-        self.spawn(fast_failover::run(replicas(), peers(), draining(), stop()));
+        self.spawn(fast_failover::run_fast_failover(replicas(), peers(), draining(), stop()));
         self.spawn(disk_monitor.run(replicas(), peers(), stop()));
         self.spawn(consistency_check::run(replicas(), peers(), divergence_marker(), stop()));
-        self.spawn(log_loss_check::run(replicas(), peers(), divergence_marker(), stop()));
+        self.spawn(log_loss_check::run_log_loss_checks(replicas(), peers(), divergence_marker(), stop()));
         self.spawn(state_machine_upgrade::run(replicas(), peers(), config.max_state_machine_version, stop()));
         self.spawn(self.archive.clone().run(
             replicas(),
@@ -286,9 +294,14 @@ impl Node {
             stop(),
         ));
         self.spawn(WaitingListTaskRunner::new(self, draw_entries_per_command).run(stop()));
-        self.spawn(self.coordinator.clone().run(stop()));
+        self.spawn(self.membership_coordinator.clone().run(stop()));
         self.spawn(self.remote_cache.clone().run(stop()));
-        self.spawn(views::run(replicas(), Arc::clone(&self.product_cache), config.shard_count, stop()));
+        self.spawn(views::run_view_updates(
+            replicas(),
+            Arc::clone(&self.product_cache),
+            config.shard_count,
+            stop(),
+        ));
         self.spawn(bootstrap::run(config.clone(), replicas(), cluster_view(), peers(), stop()));
     }
 

@@ -10,7 +10,7 @@
 use engine::{AmountLimits, Currency};
 
 /// Supported currency codes, sorted.
-const CURRENCIES: &str = "aed afn all amd ang aoa ars aud awg azn bam bbd bdt bgn bhd bif bmd bnd bob brl bsd bwp byn bzd \
+const SUPPORTED_CURRENCIES: &str = "aed afn all amd ang aoa ars aud awg azn bam bbd bdt bgn bhd bif bmd bnd bob brl bsd bwp byn bzd \
     cad cdf chf clp cny cop crc cve czk djf dkk dop dzd egp etb eur fjd fkp gbp gel gip gmd gnf gtq gyd hkd hnl htg huf idr \
     ils inr isk jmd jod jpy kes kgs khr kmf krw kwd kyd kzt lak lbp lkr lrd lsl mad mdl mga mkd mmk mnt mop mur mvr mwk mxn \
     myr mzn nad ngn nio nok npr nzd omr pab pen pgk php pkr pln pyg qar ron rsd rub rwf sar sbd scr sek sgd shp sle sos srd \
@@ -66,7 +66,7 @@ const MULTIPLE_OF_100_CURRENCIES: &[&str] = &["isk", "ugx"];
 /// Returns the limits on one payment in `currency`, or `None` if the provider does not support it.
 pub fn amount_limits(currency: Currency) -> Option<AmountLimits> {
     let code = currency.to_string();
-    if !CURRENCIES.split_whitespace().any(|supported| supported == code) {
+    if !SUPPORTED_CURRENCIES.split_whitespace().any(|supported| supported == code) {
         return None;
     }
     let step = match code.as_str() {
@@ -127,7 +127,7 @@ mod tests {
             assert!(limits(code).is_some(), "{code}");
         }
         assert!(
-            CURRENCIES.split_whitespace().is_sorted_by(|a, b| a < b),
+            SUPPORTED_CURRENCIES.split_whitespace().is_sorted_by(|a, b| a < b),
             "the currency list must be sorted so that duplicates are visible"
         );
     }

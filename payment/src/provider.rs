@@ -42,7 +42,7 @@ impl Provider {
         deadline: Option<Instant>,
         cancel: &CancellationToken,
     ) -> bool {
-        let permit = self.limiter.acquire_start(account, deadline);
+        let permit = self.limiter.acquire_start_permit(account, deadline);
         matches!(cancel.run_until_cancelled(permit).await, Some(Ok(())))
     }
 
@@ -57,7 +57,7 @@ impl Provider {
         deadline: Option<Instant>,
         cancel: &CancellationToken,
     ) -> CallOutcome {
-        let permit = self.limiter.acquire(&call.account, call.endpoint, deadline);
+        let permit = self.limiter.acquire_call_permit(&call.account, call.endpoint, deadline);
         match cancel.run_until_cancelled(permit).await {
             Some(Ok(())) => self.send(call).await,
             Some(Err(PermitError::QueueFull)) => CallOutcome::retry(RetryReason::QueueFull),

@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use crate::disk::atomic_file::{self, AtomicFile};
 use crate::disk::{Disk, FileLockGuard};
-use crate::remedy;
+use crate::operator_advice;
 use crate::types::NodeId;
 
 const IDENTITY_FILE: &str = "identity";
@@ -46,12 +46,12 @@ struct DataDirIdentity {
 pub struct DataDirOwner {
     pub cluster: String,
     pub node: NodeId,
-    pub shards: u16,
+    pub shard_count: u16,
 }
 
 impl fmt::Display for DataDirOwner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "node {} of cluster {:?} with {} shards", self.node, self.cluster, self.shards)
+        write!(f, "node {} of cluster {:?} with {} shards", self.node, self.cluster, self.shard_count)
     }
 }
 
@@ -68,7 +68,7 @@ pub enum Error {
     /// The directory has data but no identity file.
     #[error(
         "{path} contains {found} but its identity file {IDENTITY_FILE:?} is missing: {remedy}",
-        remedy = remedy::FOR_MISSING_FILES
+        remedy = operator_advice::MISSING_FILES_ADVICE
     )]
     MissingIdentity { path: PathBuf, found: &'static str },
     /// An earlier run exited because its state diverged from the other replicas.
@@ -82,10 +82,10 @@ pub enum Error {
     #[error(
         "{path} has no segments, but this node had created a log, so starting could lose acknowledged \
          entries; {remedy}",
-        remedy = remedy::FOR_MISSING_FILES
+        remedy = operator_advice::MISSING_FILES_ADVICE
     )]
     MissingLog { path: PathBuf },
-    #[error("{path} is corrupt: {reason}; {remedy}", remedy = remedy::FOR_CORRUPT_FILES)]
+    #[error("{path} is corrupt: {reason}; {remedy}", remedy = operator_advice::CORRUPT_FILES_ADVICE)]
     Corrupt { path: PathBuf, reason: String },
     #[error("cannot {action} {path}: {source}")]
     Io { action: &'static str, path: PathBuf, source: io::Error },

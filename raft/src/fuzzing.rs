@@ -8,20 +8,20 @@ use primitives::codec;
 
 use crate::log;
 use crate::peer::stream::{FrameReader, Hello, HelloRejection};
-use crate::peer::{Counters, Options, Refusal, wire};
+use crate::peer::{Options, Refusal, TrafficCounters, wire};
 
 /// Splits `bytes` into peer frames, tries every decoder on each body and returns the number of successes.
 /// `count_rpc_decodings` is also called on each body. It returns how many of the application's own RPC
 /// decoders accept the body, and that number is added to the result.
 pub fn decode_stream(bytes: &[u8], count_rpc_decodings: impl Fn(&[u8]) -> usize) -> usize {
     let bytes_max = Options::new("fuzzed", 1).frame_bytes_max;
-    let mut reader = FrameReader::new(bytes, bytes_max, Arc::new(Counters::default()));
-    let mut decodings = 0;
+    let mut reader = FrameReader::new(bytes, bytes_max, Arc::new(TrafficCounters::default()));
+    let mut decoding_count = 0;
     // Reading from a slice never waits, so one poll is enough.
     while let Some(Ok(Some(frame))) = reader.next().now_or_never() {
-        decodings += count_decodings(&frame.body) + count_rpc_decodings(&frame.body);
+        decoding_count += count_decodings(&frame.body) + count_rpc_decodings(&frame.body);
     }
-    decodings
+    decoding_count
 }
 
 /// Returns the number of message types that `body` decodes as.

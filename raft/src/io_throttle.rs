@@ -46,12 +46,12 @@ impl Drop for BypassGuard {
 pub struct IoThrottle {
     bypass: ThrottleBypass,
     /// End of the last pause.
-    resumed_at: Instant,
+    last_resumed_at: Instant,
 }
 
 impl IoThrottle {
     pub fn new(bypass: &ThrottleBypass) -> IoThrottle {
-        IoThrottle { bypass: bypass.clone(), resumed_at: Instant::now() }
+        IoThrottle { bypass: bypass.clone(), last_resumed_at: Instant::now() }
     }
 
     /// Sleeps in proportion to the preceding work, unless bypassed. Call this between units of work.
@@ -61,9 +61,9 @@ impl IoThrottle {
         if crate::simulation::blocking_delay().is_some() {
             return;
         }
-        if let Some(pause) = self.pause_after(self.resumed_at.elapsed()) {
+        if let Some(pause) = self.pause_after(self.last_resumed_at.elapsed()) {
             thread::sleep(pause);
-            self.resumed_at = Instant::now();
+            self.last_resumed_at = Instant::now();
         }
     }
 

@@ -8,14 +8,14 @@
 pub mod blocking;
 pub mod data_dir;
 pub mod disk;
+pub mod fatal_exit;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;
 pub mod io_throttle;
 pub mod log;
 pub mod members;
+pub mod operator_advice;
 pub mod peer;
-pub mod process;
-pub mod remedy;
 pub mod replacement_history;
 #[cfg(feature = "fuzzing")]
 #[allow(clippy::unwrap_used, reason = "tests may panic")]

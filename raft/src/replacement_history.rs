@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn whole_lineage_is_removed() {
+    fn replacement_removes_every_other_node_of_the_lineage() {
         assert_eq!(ReplacementHistory::default().nodes_to_remove(3, 4), Ok([3].into()), "first replacement");
         let started = history(&[(3, 4)], &[]);
         assert_eq!(started.nodes_to_remove(3, 4), Ok([3].into()), "repeated request");
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn unfinished_replacement_blocks_with_remedy() {
+    fn unfinished_replacement_blocks_another_and_error_names_the_remedy() {
         let started = history(&[(3, 4)], &[]);
         let conflict = started.nodes_to_remove(3, 5).expect_err("refused");
         assert_eq!(conflict, InProgress { old: 3, by: 4, new: 5 });
@@ -234,7 +234,7 @@ mod tests {
     /// Two replacements of node 3, by nodes 4 and 5, start concurrently on different nodes and are both
     /// recorded. Replacing one of the new nodes with the other resolves the conflict.
     #[test]
-    fn concurrent_replacements_resolve_by_chaining() {
+    fn concurrent_replacements_resolve_when_one_new_node_replaces_the_other() {
         let conflicting = history(&[(3, 4)], &[]).merge(&history(&[(3, 5)], &[]));
         assert_eq!(conflicting.nodes_to_remove(3, 4), Err(InProgress { old: 3, by: 5, new: 4 }));
         assert_eq!(conflicting.nodes_to_remove(3, 5), Err(InProgress { old: 3, by: 4, new: 5 }));

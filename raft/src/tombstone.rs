@@ -16,7 +16,7 @@ use primitives::ShardId;
 use crate::disk::Disk;
 use crate::disk::atomic_file::{self, AtomicFile};
 use crate::types::LogId;
-use crate::{remedy, wire_types};
+use crate::{operator_advice, wire_types};
 
 const DIR_NAME: &str = "tombstones";
 const MAGIC: [u8; 8] = *b"FLASHTOM";
@@ -79,9 +79,9 @@ impl TombstoneStore {
         let mut tombstones = BTreeMap::new();
         for shard in names.iter().filter_map(|name| name.parse().ok()).map(ShardId) {
             let stored =
-                self.file(shard).read::<StoredTombstone>(&*self.disk).map_err(|error| match error {
+                self.shard_file(shard).read::<StoredTombstone>(&*self.disk).map_err(|error| match error {
                     atomic_file::Error::Corrupt { .. } => {
-                        io::Error::other(format!("{error}; {}", remedy::FOR_CORRUPT_FILES))
+                        io::Error::other(format!("{error}; {}", operator_advice::CORRUPT_FILES_ADVICE))
                     }
                     atomic_file::Error::Io { .. } => io::Error::other(error),
                 })?;
@@ -97,10 +97,10 @@ impl TombstoneStore {
         let Tombstone { last_log_id, removal_index, is_reopened } = tombstone;
         let stored: StoredTombstone = (last_log_id.map(Into::into), removal_index, is_reopened);
         self.disk.create_dir(&self.dir)?;
-        self.file(shard).write(&*self.disk, &stored).map_err(io::Error::other)
+        self.shard_file(shard).write(&*self.disk, &stored).map_err(io::Error::other)
     }
 
-    fn file(&self, shard: ShardId) -> AtomicFile {
+    fn shard_file(&self, shard: ShardId) -> AtomicFile {
         AtomicFile { magic: MAGIC, path: self.dir.join(shard.0.to_string()) }
     }
 }

@@ -26,7 +26,7 @@ fn snapshot_dir() -> &'static Path {
     Path::new("/node/snapshots")
 }
 
-fn current_path() -> PathBuf {
+fn current_snapshot_path() -> PathBuf {
     snapshot_dir().join("shard-00007.snapshot")
 }
 
@@ -109,7 +109,7 @@ fn content_of_any_length_round_trips() {
 
 #[test]
 fn small_writes_happen_only_on_explicit_flush() {
-    let writes = |flush_eagerly| {
+    let count_writes = |flush_eagerly| {
         let (disk, data) = (SimDisk::new(), test_content(1, 4 * FLUSH_THRESHOLD_BYTES));
         let mut writer = open_store(&disk).create(SHARD, snapshot_meta(9)).unwrap();
         let before = disk.write_count();
@@ -119,11 +119,11 @@ fn small_writes_happen_only_on_explicit_flush() {
                 writer.flush_blocks().unwrap();
             }
         }
-        let writes = disk.write_count() - before;
+        let write_count = disk.write_count() - before;
         assert_eq!(read_content(&writer.finish().unwrap()), data);
-        writes
+        write_count
     };
-    assert_eq!([false, true].map(writes), [4, 16]);
+    assert_eq!([false, true].map(count_writes), [4, 16]);
 }
 
 #[test]
@@ -168,7 +168,7 @@ fn older_snapshot_does_not_replace_newer() {
     assert_eq!(read_content(&late), b"old");
     assert_eq!(current_index(&store), Some(2));
     drop(late);
-    assert_eq!(disk.files(), [current_path()]);
+    assert_eq!(disk.files(), [current_snapshot_path()]);
     assert_eq!(current_index(&open_store(&disk)), Some(2));
 }
 
@@ -179,7 +179,7 @@ fn snapshot_of_another_shard_is_rejected() {
     write_snapshot(&store, 5, b"seven").unwrap();
     assert!(store.current(ShardId(8)).unwrap().is_none());
     let other_path = snapshot_dir().join("shard-00008.snapshot");
-    disk.rename(&current_path(), &other_path).unwrap();
+    disk.rename(&current_snapshot_path(), &other_path).unwrap();
     let error = open_store(&disk).current(ShardId(8)).unwrap_err();
     assert!(error.to_string().contains("another shard"), "{error}");
 }
@@ -220,18 +220,18 @@ fn error_after_corruption(corrupt: impl FnOnce(&SimDisk)) -> Error {
 fn bit_flip_is_detected() {
     let disk = SimDisk::new();
     write_snapshot(&open_store(&disk), 1, &test_content(1, CORRUPTION_TEST_BYTES)).unwrap();
-    let len = disk.contents(&current_path()).len();
+    let len = disk.contents(&current_snapshot_path()).len();
     let ends = (0..200).chain(len - 200..len);
     for offset in ends.chain((0..len).step_by(2777)) {
         let error = error_after_corruption(|disk| {
-            disk.flip_bit(&current_path(), offset, u8::try_from(offset % 8).unwrap())
+            disk.flip_bit(&current_snapshot_path(), offset, u8::try_from(offset % 8).unwrap())
         });
         match error {
             Error::Corrupt { path, offset: reported, .. } => {
-                assert_eq!(path, current_path());
+                assert_eq!(path, current_snapshot_path());
                 assert!(reported <= offset as u64, "{reported} for {offset}");
             }
-            Error::UnknownFormat { path, .. } => assert_eq!(path, current_path()),
+            Error::UnknownFormat { path, .. } => assert_eq!(path, current_snapshot_path()),
             other => panic!("{offset}: {other}"),
         }
     }
@@ -241,9 +241,9 @@ fn bit_flip_is_detected() {
 fn truncated_file_is_detected() {
     let disk = SimDisk::new();
     write_snapshot(&open_store(&disk), 1, &test_content(1, CORRUPTION_TEST_BYTES)).unwrap();
-    let len = disk.contents(&current_path()).len();
+    let len = disk.contents(&current_snapshot_path()).len();
     for truncated_len in (0..100).chain([len / 2, len - 25, len - 24, len - 1]) {
-        let error = error_after_corruption(|disk| disk.truncate(&current_path(), truncated_len));
+        let error = error_after_corruption(|disk| disk.truncate(&current_snapshot_path(), truncated_len));
         assert!(matches!(error, Error::Corrupt { .. }), "{truncated_len}: {error}");
     }
 }
@@ -252,7 +252,7 @@ fn truncated_file_is_detected() {
 fn corruption_after_open_is_detected_on_read() {
     let disk = SimDisk::new();
     let file = write_snapshot(&open_store(&disk), 1, &test_content(1, CORRUPTION_TEST_BYTES)).unwrap();
-    disk.flip_bit(&current_path(), 90_000, 2);
+    disk.flip_bit(&current_snapshot_path(), 90_000, 2);
     assert_eq!(file.read_at(0, 1000).unwrap(), test_content(1, 1000));
     let error = file.read_at(65_536, 1000).unwrap_err();
     assert!(matches!(error, Error::Corrupt { .. }), "{error}");
@@ -261,42 +261,43 @@ fn corruption_after_open_is_detected_on_read() {
 
 #[test]
 fn snapshot_replacement_is_crash_atomic() {
-    for operations in 0..40 {
+    for operation_count in 0..40 {
         for seed in 0..8 {
             let disk = SimDisk::new();
             write_snapshot(&open_store(&disk), 1, &test_content(1, 150_000)).unwrap();
             let store = open_store(&disk);
-            disk.cut_power_after(operations);
+            disk.cut_power_after(operation_count);
             let has_finished = write_snapshot(&store, 2, &test_content(2, 700_000)).is_ok();
             disk.crash(seed);
 
             let store = open_store(&disk);
-            let file =
-                store.current(SHARD).unwrap_or_else(|error| panic!("{operations}, seed {seed}: {error}"));
+            let file = store
+                .current(SHARD)
+                .unwrap_or_else(|error| panic!("{operation_count}, seed {seed}: {error}"));
             let file = file.expect("the first snapshot is durable");
             let index = current_index(&store).unwrap();
-            assert!(index == 2 || !has_finished, "{operations}, seed {seed}");
+            assert!(index == 2 || !has_finished, "{operation_count}, seed {seed}");
             let expected = if index == 2 { test_content(2, 700_000) } else { test_content(1, 150_000) };
-            assert_eq!(read_content(&file), expected, "{operations}, seed {seed}");
-            assert_eq!(disk.files(), [current_path()], "{operations}, seed {seed}");
+            assert_eq!(read_content(&file), expected, "{operation_count}, seed {seed}");
+            assert_eq!(disk.files(), [current_snapshot_path()], "{operation_count}, seed {seed}");
         }
     }
 }
 
 #[test]
 fn failed_sync_keeps_previous_snapshot() {
-    for syncs in 0..2 {
+    for sync_count in 0..2 {
         let disk = SimDisk::new();
         let store = open_store(&disk);
         write_snapshot(&store, 1, b"first").unwrap();
-        disk.fail_sync_after(syncs);
+        disk.fail_sync_after(sync_count);
         let error = write_snapshot(&store, 2, b"second").unwrap_err();
         assert!(matches!(error, Error::Sync { .. }), "{error}");
         assert_eq!(current_index(&store), Some(1));
         // The rename may already have happened, in which case the new file is complete.
         disk.crash(1);
         let index = current_index(&open_store(&disk)).unwrap();
-        assert!(index == 1 || syncs == 1, "{index}");
+        assert!(index == 1 || sync_count == 1, "{index}");
     }
 }
 
@@ -311,7 +312,7 @@ fn full_disk_error_is_retryable() {
         matches!(&error, Error::Io { source, .. } if source.kind() == std::io::ErrorKind::StorageFull),
         "{error}"
     );
-    assert_eq!(disk.files(), [current_path()]);
+    assert_eq!(disk.files(), [current_snapshot_path()]);
     disk.set_capacity(None);
     write_snapshot(&store, 2, &test_content(2, 150_000)).unwrap();
     assert_eq!(current_index(&open_store(&disk)), Some(2));
@@ -325,7 +326,7 @@ fn sample_path() -> PathBuf {
 fn format_1_snapshot_is_readable() {
     let disk = SimDisk::new();
     disk.create_dir(snapshot_dir()).unwrap();
-    disk.create(&current_path()).unwrap().write_at(0, &fs::read(sample_path()).unwrap()).unwrap();
+    disk.create(&current_snapshot_path()).unwrap().write_at(0, &fs::read(sample_path()).unwrap()).unwrap();
     let file = open_store(&disk).current(SHARD).unwrap().unwrap();
     assert_eq!((file.meta(), read_content(&file)), (&snapshot_meta(42), SAMPLE_CONTENT.to_vec()));
 }
@@ -334,7 +335,7 @@ fn format_1_snapshot_is_readable() {
 fn written_snapshot_matches_format_1_sample() {
     let disk = SimDisk::new();
     write_snapshot(&open_store(&disk), 42, SAMPLE_CONTENT).unwrap();
-    assert_eq!(disk.contents(&current_path()), fs::read(sample_path()).unwrap());
+    assert_eq!(disk.contents(&current_snapshot_path()), fs::read(sample_path()).unwrap());
 }
 
 /// Writes the golden snapshot file. Run it manually for a new format, after incrementing the format version
@@ -344,5 +345,5 @@ fn written_snapshot_matches_format_1_sample() {
 fn write_sample() {
     let disk = SimDisk::new();
     write_snapshot(&open_store(&disk), 42, SAMPLE_CONTENT).unwrap();
-    fs::write(sample_path(), disk.contents(&current_path())).unwrap();
+    fs::write(sample_path(), disk.contents(&current_snapshot_path())).unwrap();
 }

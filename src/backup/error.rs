@@ -11,11 +11,11 @@ pub(crate) enum Error {
     #[error("cannot {action} {path}: {source}")]
     Io { action: &'static str, path: PathBuf, source: io::Error },
     #[error("{path} is not empty; a backup requires a new or empty directory")]
-    NotEmpty { path: PathBuf },
+    DirectoryNotEmpty { path: PathBuf },
     #[error(
         "{path} contains an interrupted backup without a manifest; remove it or choose another directory"
     )]
-    Incomplete { path: PathBuf },
+    InterruptedBackup { path: PathBuf },
     #[error("invalid backup manifest {path}: {reason}; a backup without a valid manifest is incomplete")]
     InvalidManifest { path: PathBuf, reason: String },
     #[error("{path} does not match the manifest: {reason}")]
@@ -78,8 +78,8 @@ impl Error {
     pub(crate) fn is_usage_error(&self) -> bool {
         matches!(
             self,
-            Error::NotEmpty { .. }
-                | Error::Incomplete { .. }
+            Error::DirectoryNotEmpty { .. }
+                | Error::InterruptedBackup { .. }
                 | Error::Config(_)
                 | Error::SameClusterName { .. }
                 | Error::ShardCountMismatch { .. }

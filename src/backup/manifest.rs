@@ -13,7 +13,7 @@ use engine::archive::ArchiveFileId;
 use node::restore::{self, BackupFiles, VerifiedSnapshot};
 use serde::{Deserialize, Serialize};
 
-use super::{Error, lanes, owner_only};
+use super::{Error, private_files, stock_consistency};
 
 const FILE_NAME: &str = "manifest.json";
 /// The format of a backup that has only snapshots. Releases that predate journal files can restore it.
@@ -80,14 +80,14 @@ impl ManifestShard {
     ) -> Result<ManifestShard, Error> {
         let describe = |file: PathBuf| {
             let path = dir.join(&file);
-            owner_only::restrict_file(&path).map_err(Error::io("restrict access to", &path))?;
+            private_files::restrict_file(&path).map_err(Error::io("restrict access to", &path))?;
             let (bytes, crc32c) = restore::file_size_and_crc32c(&path).map_err(Error::io("read", &path))?;
             Ok(HistoryFile { file, bytes, crc32c })
         };
         let archive = snapshot.archive_files.iter().map(|file| archive_path(shard, file.id));
         Ok(ManifestShard {
             file: shard_file_name(shard),
-            bytes: snapshot.bytes,
+            bytes: snapshot.size_bytes,
             crc32c: snapshot.crc32c,
             log_index: snapshot.log_index,
             journal: list_files(dir, &journal_dir(shard))?
@@ -111,14 +111,15 @@ impl ManifestShard {
     fn verify(&self, dir: &Path, shard: u16) -> Result<VerifiedSnapshot, Error> {
         let path = dir.join(shard_file_name(shard));
         let snapshot = restore::verify_snapshot(&path, ShardId(shard))?;
-        if (snapshot.bytes, snapshot.crc32c, snapshot.log_index) != (self.bytes, self.crc32c, self.log_index)
+        if (snapshot.size_bytes, snapshot.crc32c, snapshot.log_index)
+            != (self.bytes, self.crc32c, self.log_index)
         {
             let reason = format!("its size, checksum or log index ({}) differs", snapshot.log_index);
             return Err(Error::ManifestMismatch { path, reason });
         }
-        let listed: BTreeSet<&PathBuf> = self.archive.iter().map(|entry| &entry.file).collect();
-        let mut required = snapshot.archive_files.iter().map(|file| archive_path(shard, file.id));
-        if let Some(file) = required.find(|file| !listed.contains(file)) {
+        let listed_files: BTreeSet<&PathBuf> = self.archive.iter().map(|entry| &entry.file).collect();
+        let mut required_files = snapshot.archive_files.iter().map(|file| archive_path(shard, file.id));
+        if let Some(file) = required_files.find(|file| !listed_files.contains(file)) {
             return Err(Error::ArchiveFileUnlisted { path: dir.join(file) });
         }
         self.history_files().try_for_each(|file| file.verify(dir, shard))?;
@@ -175,7 +176,7 @@ impl Manifest {
         let crc32c = self.crc32c();
         let text = serde_json::to_string_pretty(&ManifestFile { manifest: self, crc32c });
         let text = text.expect("a manifest serializes to JSON");
-        let written = owner_only::create_file(&temp_path).and_then(|mut file| {
+        let written = private_files::create_file(&temp_path).and_then(|mut file| {
             file.write_all(text.as_bytes())?;
             file.sync_all()
         });
@@ -216,12 +217,12 @@ impl Manifest {
         let mut files =
             BackupFiles { dir: dir.to_owned(), snapshots: Vec::new(), journal_and_archive_files: Vec::new() };
         let mut snapshots = Vec::new();
-        for (number, shard) in (0..).zip(&manifest.shards) {
-            snapshots.push(shard.verify(dir, number)?);
-            files.snapshots.push(dir.join(shard_file_name(number)));
+        for (shard_id, shard) in (0..).zip(&manifest.shards) {
+            snapshots.push(shard.verify(dir, shard_id)?);
+            files.snapshots.push(dir.join(shard_file_name(shard_id)));
             files.journal_and_archive_files.extend(shard.history_files().map(|entry| entry.file.clone()));
         }
-        lanes::check_lanes_consistent(&snapshots)?;
+        stock_consistency::check_lanes_consistent(&snapshots)?;
         Ok((manifest, files))
     }
 

@@ -2,10 +2,10 @@
 //! event files and the archived orders of finished sales.
 
 mod error;
-pub(crate) mod lanes;
 pub(crate) mod manifest;
-pub(crate) mod owner_only;
+pub(crate) mod private_files;
 mod restore;
+pub(crate) mod stock_consistency;
 
 pub(crate) use error::Error;
 pub(crate) use manifest::Manifest;

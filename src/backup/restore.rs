@@ -54,7 +54,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         ensure_old_cluster_stopped(&manifest)?;
     }
     for node in &nodes {
-        node::restore::restore(&node_config::build(&config, node), &files)?;
+        node::restore::restore(&node_config::build_node_config(&config, node), &files)?;
         if !args.json {
             output::print_line(format!("node {}: {}", node.id, node.data_dir.display()));
         }

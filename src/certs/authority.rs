@@ -129,7 +129,7 @@ impl CertificateAuthority {
     fn write_bundle(&self) -> Result<(), Error> {
         write_atomically(
             &self.paths.certificates,
-            &pem::encode(&self.trusted_certificates),
+            &pem::encode_certificates(&self.trusted_certificates),
             CERTIFICATE_FILE_MODE,
         )
     }

@@ -13,7 +13,7 @@ use super::Error;
 use super::authority::{
     CERTIFICATE_FILE_MODE, CaPaths, CertificateAuthority, KEY_FILE_MODE, common_name, write_atomically,
 };
-use crate::backup::owner_only;
+use crate::backup::private_files;
 use crate::config::{NodeSection, TlsConfig};
 use crate::tls::{CertificateInfo, pem};
 
@@ -47,10 +47,10 @@ pub(crate) enum IssueMode {
 
 /// Issues certificates with blocking I/O.
 pub(crate) fn issue(request: &IssueRequest<'_>) -> Result<IssueReport, Error> {
-    owner_only::create_dir(&request.tls.directory).map_err(Error::io("create", &request.tls.directory))?;
+    private_files::create_dir(&request.tls.directory).map_err(Error::io("create", &request.tls.directory))?;
     let bundle = request.tls.paths(0).ca;
     let paths = CaPaths { key: bundle.with_extension("key"), certificates: bundle };
-    let (ca, authority) = prepare_ca(request, &paths)?;
+    let (ca_report, authority) = prepare_ca(request, &paths)?;
     let nodes: Result<Vec<NodeCertificateReport>, Error> = match request.mode {
         IssueMode::CreateMissing | IssueMode::Renew => {
             request.nodes.iter().map(|node| issue_for_node(request, node, &authority)).collect()
@@ -58,7 +58,7 @@ pub(crate) fn issue(request: &IssueRequest<'_>) -> Result<IssueReport, Error> {
         // Node certificates stay unchanged until every node trusts the new CA.
         IssueMode::NewCa | IssueMode::DropOldCa => Ok(Vec::new()),
     };
-    Ok(IssueReport { cluster: request.cluster.to_owned(), mode: request.mode, ca, nodes: nodes? })
+    Ok(IssueReport { cluster: request.cluster.to_owned(), mode: request.mode, ca: ca_report, nodes: nodes? })
 }
 
 fn prepare_ca(

@@ -15,11 +15,11 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use super::Error;
-use super::connect::{self, root_cause};
+use super::api_response::ApiResponse;
 use super::endpoint::NodeEndpoint;
-use super::reply::ApiResponse;
+use super::tls_setup::{self, root_cause};
 use crate::config::Secret;
-use crate::{backup, outbound};
+use crate::{backup, outbound_http};
 
 /// How long a call is retried.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
@@ -39,10 +39,10 @@ const RATE_LIMIT_BACKOFF_MS: [u64; 8] = [250, 500, 1_000, 2_000, 4_000, 8_000, 1
 
 #[derive(Debug)]
 pub(crate) struct ApiClient {
-    nodes: Vec<Uri>,
+    node_urls: Vec<Uri>,
     /// Index of the node that responded last. Calls start there, so that a hung node delays only the first
     /// call of a series.
-    preferred_node: AtomicUsize,
+    preferred_node_index: AtomicUsize,
     auth_header: Option<HeaderValue>,
     tls: Arc<ClientConfig>,
     http: reqwest::Client,
@@ -83,8 +83,8 @@ impl ApiRequest {
 
     /// Creates a POST request with a fresh idempotency key, so that retries take effect at most once.
     pub(crate) fn post(path: impl Into<String>, body: Option<Value>) -> ApiRequest {
-        let call = ApiRequest { method: Method::POST, body, ..ApiRequest::get(path) };
-        call.header("Idempotency-Key", uuid::Uuid::now_v7().to_string())
+        let request = ApiRequest { method: Method::POST, body, ..ApiRequest::get(path) };
+        request.header("Idempotency-Key", uuid::Uuid::now_v7().to_string())
     }
 
     /// Describes the requested resource for error messages, such as `product sneaker.42`.
@@ -133,8 +133,8 @@ impl ApiClient {
     /// Creates a client for the nodes at `urls`. HTTPS certificates are verified against the file `ca`, or
     /// else the system's roots.
     pub(crate) fn new(urls: &[String], token: Option<Secret>, ca: Option<&Path>) -> Result<ApiClient, Error> {
-        let nodes = urls.iter().map(|url| parse_url(url)).collect::<Result<Vec<_>, _>>()?;
-        if nodes.is_empty() {
+        let node_urls = urls.iter().map(|url| parse_url(url)).collect::<Result<Vec<_>, _>>()?;
+        if node_urls.is_empty() {
             return Err(Error::InvalidUrl { url: String::new(), reason: "no URL given".to_owned() });
         }
         let bearer = token.and_then(|token| HeaderValue::try_from(format!("Bearer {}", token.expose())).ok());
@@ -142,17 +142,23 @@ impl ApiClient {
             bearer.set_sensitive(true);
             bearer
         });
-        let tls = connect::tls_config(&nodes, ca)?;
-        let http = outbound::base_client_builder(tls.clone())
+        let tls = tls_setup::tls_config(&node_urls, ca)?;
+        let http = outbound_http::base_client_builder(tls.clone())
             .build()
             .expect("the TLS configuration is a rustls one");
-        Ok(ApiClient { nodes, preferred_node: AtomicUsize::new(0), auth_header, tls: Arc::new(tls), http })
+        Ok(ApiClient {
+            node_urls,
+            preferred_node_index: AtomicUsize::new(0),
+            auth_header,
+            tls: Arc::new(tls),
+            http,
+        })
     }
 
     /// Resolves the nodes' addresses, for callers that open their own connections.
     pub(crate) async fn endpoints(&self) -> Result<Vec<NodeEndpoint>, Error> {
         let mut endpoints = Vec::new();
-        for node in &self.nodes {
+        for node in &self.node_urls {
             let invalid =
                 |error: std::io::Error| Error::InvalidUrl { url: base_url(node), reason: error.to_string() };
             endpoints.push(NodeEndpoint::resolve(node, &self.tls).await.map_err(invalid)?);
@@ -167,11 +173,13 @@ impl ApiClient {
         loop {
             let mut reasons = Vec::new();
             let mut furthest_failure = FailureKind::NotConnected;
-            let first = self.preferred_node.load(Ordering::Relaxed);
-            for (index, node) in self.nodes.iter().enumerate().cycle().skip(first).take(self.nodes.len()) {
+            let first = self.preferred_node_index.load(Ordering::Relaxed);
+            for (index, node) in
+                self.node_urls.iter().enumerate().cycle().skip(first).take(self.node_urls.len())
+            {
                 match self.call_node(node, &call).await? {
                     Ok(reply) => {
-                        self.preferred_node.store(index, Ordering::Relaxed);
+                        self.preferred_node_index.store(index, Ordering::Relaxed);
                         return reply.error_for_status(&call.describe_resource());
                     }
                     Err(failure) => {
@@ -193,25 +201,25 @@ impl ApiClient {
 
     /// Like [`ApiClient::call`], but also retries with backoff after status 429. Meant for CLI commands that
     /// send many requests.
-    pub(super) async fn call_with_backoff(&self, call: ApiRequest) -> Result<ApiResponse, Error> {
+    pub(super) async fn call_with_backoff(&self, api_request: ApiRequest) -> Result<ApiResponse, Error> {
         for delay in RATE_LIMIT_BACKOFF_MS {
-            match self.call(call.clone()).await {
+            match self.call(api_request.clone()).await {
                 Err(Error::Refused { status: 429, .. }) => {
                     tokio::time::sleep(Duration::from_millis(delay)).await
                 }
                 result => return result,
             }
         }
-        self.call(call).await
+        self.call(api_request).await
     }
 
     /// Downloads the response body to `path`, trying each node until one sends all of it.
-    pub(crate) async fn download(&self, call: &ApiRequest, path: &Path) -> Result<(), Error> {
+    pub(crate) async fn download(&self, api_request: &ApiRequest, path: &Path) -> Result<(), Error> {
         let start = Instant::now();
         loop {
             let mut reasons = Vec::new();
-            for node in &self.nodes {
-                match self.download_from(node, call, path).await? {
+            for node in &self.node_urls {
+                match self.download_from(node, api_request, path).await? {
                     Ok(()) => return Ok(()),
                     Err(reason) => reasons.push(format!("{}: {reason}", base_url(node))),
                 }
@@ -226,10 +234,10 @@ impl ApiClient {
     async fn download_from(
         &self,
         node: &Uri,
-        call: &ApiRequest,
+        api_request: &ApiRequest,
         path: &Path,
     ) -> Result<Result<(), String>, Error> {
-        let request = self.http.execute(self.build_request(node, call)?);
+        let request = self.http.execute(self.build_request(node, api_request)?);
         let response = match timeout(DOWNLOAD_START_TIMEOUT, request).await {
             Ok(Ok(response)) => response,
             Ok(Err(error)) => return Ok(Err(root_cause(&error))),
@@ -244,7 +252,7 @@ impl ApiClient {
             if matches!(reply.status, 503 | 504) {
                 return Ok(Err(reply.summary()));
             }
-            return reply.error_for_status(&call.describe_resource()).map(|_| Ok(()));
+            return reply.error_for_status(&api_request.describe_resource()).map(|_| Ok(()));
         }
         match timeout(DOWNLOAD_TIMEOUT, save_body(response, path)).await {
             Ok(saved) => saved,
@@ -255,9 +263,9 @@ impl ApiClient {
     async fn call_node(
         &self,
         node: &Uri,
-        call: &ApiRequest,
+        api_request: &ApiRequest,
     ) -> Result<Result<ApiResponse, NodeFailure>, Error> {
-        let request = self.build_request(node, call)?;
+        let request = self.build_request(node, api_request)?;
         let reply = match timeout(REQUEST_TIMEOUT, self.send(node, request)).await {
             Ok(Ok(reply)) => reply,
             Ok(Err(failure)) => return Ok(Err(failure)),
@@ -287,26 +295,27 @@ impl ApiClient {
             .map_err(|reason| NodeFailure { reason, kind: FailureKind::NotAnswered })
     }
 
-    fn build_request(&self, node: &Uri, call: &ApiRequest) -> Result<Request, Error> {
-        let mut url = format!("{}{}", base_url(node), call.path);
-        if !call.query.is_empty() {
+    fn build_request(&self, node: &Uri, api_request: &ApiRequest) -> Result<Request, Error> {
+        let mut url = format!("{}{}", base_url(node), api_request.path);
+        if !api_request.query.is_empty() {
             url.push('?');
             let query_start = url.len();
-            url =
-                form_urlencoded::Serializer::for_suffix(url, query_start).extend_pairs(&call.query).finish();
+            url = form_urlencoded::Serializer::for_suffix(url, query_start)
+                .extend_pairs(&api_request.query)
+                .finish();
         }
-        let mut request = self.http.request(call.method.clone(), &url);
+        let mut request = self.http.request(api_request.method.clone(), &url);
         if let Some(auth_header) = &self.auth_header {
             request = request.header(AUTHORIZATION, auth_header.clone());
         }
-        for (name, value) in &call.headers {
+        for (name, value) in &api_request.headers {
             request = request.header(*name, value);
         }
-        if let Some(body) = &call.body {
+        if let Some(body) = &api_request.body {
             request = request.json(body);
         }
         // Refuse `.` and `..` segments. URL parsing removes them, which would address another resource.
-        if call.path.split('/').any(|segment| matches!(segment, "." | "..")) {
+        if api_request.path.split('/').any(|segment| matches!(segment, "." | "..")) {
             return Err(Error::Usage(
                 "`.` and `..` cannot be used as ids in a URL; use another id".to_owned(),
             ));
@@ -318,7 +327,7 @@ impl ApiClient {
 /// Streams a response body to a file. The outer error is a local I/O failure; the inner error is a failed
 /// transfer.
 async fn save_body(mut response: Response, path: &Path) -> Result<Result<(), String>, Error> {
-    let mut file = backup::owner_only::create_file(path).map_err(backup::Error::io("create", path))?;
+    let mut file = backup::private_files::create_file(path).map_err(backup::Error::io("create", path))?;
     loop {
         match timeout(DOWNLOAD_IDLE_TIMEOUT, response.chunk()).await {
             Ok(Ok(Some(chunk))) => file.write_all(&chunk).map_err(backup::Error::io("write", path))?,
@@ -374,7 +383,7 @@ mod tests {
     #[test]
     fn dot_segments_are_refused() {
         let api = ApiClient::new(&["http://127.0.0.1:1".to_owned()], None, None).expect("a valid URL");
-        let request = |path: &str| api.build_request(&api.nodes[0], &ApiRequest::get(path));
+        let request = |path: &str| api.build_request(&api.node_urls[0], &ApiRequest::get(path));
         assert!(matches!(request("/v1/products/../orders"), Err(Error::Usage(_))));
         assert!(request("/v1/products/a..b/orders").is_ok());
     }

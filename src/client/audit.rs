@@ -1,6 +1,6 @@
 //! `flashsale audit`: checks the cluster's consistency.
 
-use super::responses::{
+use super::response_bodies::{
     AlarmCounts, AuditReport, CurrencyTotals, OpenAlarm, PaymentAudit, PaymentCounts, ProductAudit,
 };
 use super::table::Table;
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn section_is_omitted_without_payments() {
+    fn payments_section_is_omitted_without_payments() {
         let mut report = payment_report(0);
         report.products.remove(0);
         assert_eq!(format_payments(&report), None);

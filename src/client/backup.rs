@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 
 use self::download::BackupDownload;
-use super::responses::ClusterStatus;
+use super::response_bodies::ClusterStatus;
 use super::{ApiRequest, ConnectionArgs, Error};
 use crate::backup::{self, Manifest, manifest};
 use crate::output;
@@ -31,12 +31,12 @@ pub(crate) struct Args {
 
 pub(super) async fn run(args: Args) -> Result<(), Error> {
     let Args { out, target } = args;
-    let reply = target.api_client()?.call(ApiRequest::get("/v1/cluster")).await?;
+    let status_response = target.api_client()?.call(ApiRequest::get("/v1/cluster")).await?;
     // Each download tries the nodes in order. Put the node that just responded first, because another may
     // hang.
-    let mut urls: Vec<String> = target.api_client_per_node()?.into_iter().map(|(url, _)| url).collect();
-    urls.sort_by_key(|url| url.trim_end_matches('/') != reply.url.trim_end_matches('/'));
-    let (api, status) = (target.api_client_for(&urls)?, reply.json::<ClusterStatus>()?);
+    let mut node_urls: Vec<String> = target.api_client_per_node()?.into_iter().map(|(url, _)| url).collect();
+    node_urls.sort_by_key(|url| url.trim_end_matches('/') != status_response.url.trim_end_matches('/'));
+    let (api, status) = (target.api_client_for(&node_urls)?, status_response.json::<ClusterStatus>()?);
     ensure_empty_dir(&out)?;
     let shard_count = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);
     let shards = BackupDownload::new(&api, &out, shard_count).run().await?;
@@ -54,13 +54,15 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     Ok(())
 }
 
-fn ensure_empty_dir(out: &Path) -> Result<(), Error> {
-    backup::owner_only::create_dir(out).map_err(backup::Error::io("create", out))?;
-    let mut entries = std::fs::read_dir(out).map_err(backup::Error::io("list", out))?;
-    let path = out.to_owned();
+fn ensure_empty_dir(dir: &Path) -> Result<(), Error> {
+    backup::private_files::create_dir(dir).map_err(backup::Error::io("create", dir))?;
+    let mut entries = std::fs::read_dir(dir).map_err(backup::Error::io("list", dir))?;
+    let path = dir.to_owned();
     match entries.next() {
         None => Ok(()),
-        Some(_) if Manifest::is_incomplete_backup(out) => Err(backup::Error::Incomplete { path }.into()),
-        Some(_) => Err(backup::Error::NotEmpty { path }.into()),
+        Some(_) if Manifest::is_incomplete_backup(dir) => {
+            Err(backup::Error::InterruptedBackup { path }.into())
+        }
+        Some(_) => Err(backup::Error::DirectoryNotEmpty { path }.into()),
     }
 }

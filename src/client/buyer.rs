@@ -25,6 +25,6 @@ pub(crate) enum Command {
 pub(super) async fn run(Command::Erase { id, target }: Command) -> Result<(), Error> {
     // Send the id in the body, not in the URL path. A path cannot carry the valid ids `.` and `..`, and
     // proxies would log the id.
-    let call = ApiRequest::post("/v1/buyers/erase", Some(json!({ "buyer_id": id })));
-    target.call_and_print(call, |IgnoredAny| format!("buyer {id} is erased")).await
+    let request = ApiRequest::post("/v1/buyers/erase", Some(json!({ "buyer_id": id })));
+    target.call_and_print(request, |IgnoredAny| format!("buyer {id} is erased")).await
 }

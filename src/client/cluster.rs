@@ -8,9 +8,9 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::responses::{ClusterStatus, NodeStatus, ReplicaStatus, ShardMember, ShardStatus};
+use super::response_bodies::{ClusterStatus, NodeStatus, ReplicaStatus, ShardMember, ShardStatus};
 use super::table::Table;
-use super::{ApiClient, ApiRequest, ConnectionArgs, Error, cluster_change, replace};
+use super::{ApiClient, ApiRequest, ConnectionArgs, Error, cluster_change, replace_node};
 use crate::config::NO_FAILOVER_WARNING;
 use crate::output;
 
@@ -36,7 +36,7 @@ pub(crate) enum Command {
     AddNode(cluster_change::AddNodeArgs),
     RemoveNode(cluster_change::RemoveNodeArgs),
     Rebalance(cluster_change::RebalanceArgs),
-    Replace(replace::Args),
+    Replace(replace_node::Args),
 }
 
 pub(super) async fn run(command: Command) -> Result<(), Error> {
@@ -48,7 +48,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         Command::AddNode(args) => cluster_change::add_nodes(args).await,
         Command::RemoveNode(args) => cluster_change::remove_node(args).await,
         Command::Rebalance(args) => cluster_change::rebalance(args).await,
-        Command::Replace(args) => replace::run(args).await,
+        Command::Replace(args) => replace_node::run(args).await,
     }
 }
 
@@ -71,12 +71,12 @@ async fn check_health(target: &ConnectionArgs) -> Result<(), Error> {
 /// leaders. Returns the status as JSON text and in parsed form.
 async fn fetch_healthiest_status(target: &ConnectionArgs) -> Result<(String, ClusterStatus), Error> {
     let nodes = target.api_client_per_node()?;
-    let mut views: FuturesUnordered<_> = nodes
+    let mut status_requests: FuturesUnordered<_> = nodes
         .iter()
         .map(|(url, api)| async move { (url, timeout(CHECK_TIMEOUT, fetch_node_status(api)).await) })
         .collect();
     let (mut degraded, mut last_error, mut failures) = (None, None, Vec::new());
-    while let Some((url, view)) = views.next().await {
+    while let Some((url, view)) = status_requests.next().await {
         match view {
             Ok(Ok(view)) if leaderless_shards(&view.1).next().is_none() => return Ok(view),
             Ok(Ok(view)) => degraded = Some(view),
@@ -119,9 +119,18 @@ fn format_status(cluster: ClusterStatus) -> String {
         let reachable = if node.reachable { "reachable" } else { "not reachable" };
         let (role, zone) = (node.role.as_deref().unwrap_or("storage"), node.zone.as_deref().unwrap_or("-"));
         let members = cluster.shards.iter().flat_map(|shard| &shard.members);
-        let replicas = members.filter(|member| member.node == node.id).count();
-        let leads = cluster.shards.iter().filter(|shard| shard.leader == Some(node.id)).count();
-        nodes.push_row([&node.id, &reachable, &node.http, &node.peer, &role, &zone, &replicas, &leads]);
+        let replica_count = members.filter(|member| member.node == node.id).count();
+        let led_shard_count = cluster.shards.iter().filter(|shard| shard.leader == Some(node.id)).count();
+        nodes.push_row([
+            &node.id,
+            &reachable,
+            &node.http,
+            &node.peer,
+            &role,
+            &zone,
+            &replica_count,
+            &led_shard_count,
+        ]);
     }
     let mut shards = Table::new(["shard", "members", "leader", "term", "applied by node"]);
     for shard in &cluster.shards {
@@ -268,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn weak_placement_is_reported() {
+    fn warns_of_zone_majority_and_gateway_with_replicas() {
         let warnings_for = |zones: [&str; 3], role: &str| {
             let node = |(id, zone): (u64, &str)| NodeStatus {
                 id,

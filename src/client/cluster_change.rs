@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use serde_json::{Value, json};
 
-use super::replace::parse_duration;
-use super::responses::{ClusterChange, ClusterStatus, ShardMove};
+use super::replace_node::parse_duration;
+use super::response_bodies::{ClusterChange, ClusterStatus, ShardMove};
 use super::table::Table;
 use super::{ApiClient, ApiRequest, ConnectionArgs, Error, cluster};
 use crate::output;
@@ -29,7 +29,7 @@ const SINGLE_REPLICA_WARNING: &str = "warning: each shard would have one replica
 #[derive(Debug, clap::Args)]
 pub(crate) struct AddNodeArgs {
     /// The id and peer address (`peer.advertise`) of each new node, such as 4=10.0.0.4:9080.
-    #[arg(value_name = "ID=HOST:PORT", required = true, value_delimiter = ',', value_parser = parse_node)]
+    #[arg(value_name = "ID=HOST:PORT", required = true, value_delimiter = ',', value_parser = parse_node_id_and_address)]
     nodes: Vec<(u32, String)>,
     /// Also change the number of replicas per shard.
     #[arg(long, value_name = "COUNT", value_parser = replica_count_parser())]
@@ -80,7 +80,7 @@ struct ChangeOptions {
     target: ConnectionArgs,
 }
 
-fn parse_node(text: &str) -> Result<(u32, String), &'static str> {
+fn parse_node_id_and_address(text: &str) -> Result<(u32, String), &'static str> {
     if text.contains('/') {
         return Err("expected the peer address as HOST:PORT, not a URL, such as 4=10.0.0.4:9080");
     }
@@ -111,14 +111,14 @@ pub(super) async fn rebalance(args: RebalanceArgs) -> Result<(), Error> {
 async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error> {
     let ChangeOptions { dry_run, within, target } = options;
     body["dry_run"] = dry_run.into();
-    let call = ApiRequest::put("/v1/cluster/change", body);
+    let request = ApiRequest::put("/v1/cluster/change", body);
     if dry_run {
-        return target.call_and_print(call, |change: ClusterChange| format_plan(&change)).await;
+        return target.call_and_print(request, |change: ClusterChange| format_plan(&change)).await;
     }
     let api = target.api_client()?;
     let (started_at, mut last_status) = (Instant::now(), None);
     loop {
-        let reply = match api.call(call.clone()).await {
+        let reply = match api.call(request.clone()).await {
             Err(Error::NoResponse { reasons } | Error::Unavailable { reasons }) if last_status.is_some() => {
                 return Err(Error::ChangeProgressUnknown { reasons });
             }
@@ -232,7 +232,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn progress_prefers_an_active_move() {
+    fn progress_shows_moving_shard_rather_than_waiting_one() {
         let shard_move = |shard: u16, stage: &str| json!({ "shard": shard, "from": [1], "to": [1, 2, 3], "stage": stage, "behind": 7 });
         let moves = [shard_move(0, "done"), shard_move(1, "waiting"), shard_move(2, "catching_up")];
         let change =
@@ -251,8 +251,8 @@ mod tests {
     }
 
     #[test]
-    fn peer_address_is_not_a_url() {
-        assert_eq!(parse_node("4 = [::1]:9080"), Ok((4, "[::1]:9080".to_owned())));
-        assert!(parse_node("4=http://10.0.0.4:9080").is_err());
+    fn url_is_rejected_as_peer_address() {
+        assert_eq!(parse_node_id_and_address("4 = [::1]:9080"), Ok((4, "[::1]:9080".to_owned())));
+        assert!(parse_node_id_and_address("4=http://10.0.0.4:9080").is_err());
     }
 }

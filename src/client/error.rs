@@ -65,7 +65,7 @@ pub(crate) enum Error {
     #[error("{path} has no [payment] section, so there is no provider to reconcile with", path = .path.display())]
     NoProvider { path: PathBuf },
     #[error("cannot create the payment provider client: {source}")]
-    ProviderClient { source: crate::outbound::Error },
+    ProviderClient { source: crate::outbound_http::Error },
     #[error("{source}")]
     LedgerRead { source: payment::reconcile::LedgerReadError },
     #[error("reconciliation found {count} differences")]

@@ -1,35 +1,37 @@
 //! Admin commands: a command-line client for the cluster's HTTP API.
 
-mod access;
+mod access_mode;
 mod api;
+mod api_response;
 mod audit;
 mod backup;
 mod buyer;
 mod cluster;
 mod cluster_change;
-mod connect;
+mod connection_args;
 mod endpoint;
 mod error;
-mod input;
+mod input_file;
 mod order;
-mod path;
 mod product;
 mod reconcile;
-mod replace;
-mod reply;
-mod responses;
+mod replace_node;
+mod response_bodies;
 mod sink;
 mod table;
-mod target;
+mod tls_setup;
+mod url_path;
 
-pub(crate) use access::draw::Command as DrawCommand;
+pub(crate) use access_mode::draw::Command as DrawCommand;
 pub(crate) use api::{ApiClient, ApiRequest};
 use clap::Subcommand;
+pub(crate) use connection_args::ConnectionArgs;
 pub(crate) use endpoint::{NodeEndpoint, NodeStream};
 pub(crate) use error::Error;
-pub(crate) use path::product_path;
-pub(crate) use responses::{AuditReport, ClusterStatus, ListPage, Order, Product, Refund, SinkList, Stock};
-pub(crate) use target::ConnectionArgs;
+pub(crate) use response_bodies::{
+    AuditReport, ClusterStatus, ListPage, Order, Product, Refund, SinkList, Stock,
+};
+pub(crate) use url_path::product_path;
 
 /// Commands that operate on a running cluster.
 #[derive(Debug, Subcommand)]
@@ -39,13 +41,13 @@ pub(crate) enum Command {
     Product(Box<product::Command>),
     /// Shows or sets how buyers get a product group's units: directly, through a queue or by a lottery draw.
     #[command(subcommand)]
-    Access(access::Command),
+    Access(access_mode::Command),
     /// Shows, adjusts and pauses a product group's waiting queue, and admits or removes buyers.
     #[command(subcommand)]
-    Queue(access::queue::Command),
+    Queue(access_mode::queue::Command),
     /// Clears a product's waitlist.
     #[command(subcommand)]
-    Waitlist(access::waitlist::Command),
+    Waitlist(access_mode::waitlist::Command),
     /// Lists, shows, exports and refunds orders, and records returns.
     #[command(subcommand)]
     Order(order::Command),
@@ -68,9 +70,9 @@ pub(crate) fn run(command: Command) -> Result<(), Error> {
     block_on(async {
         match command {
             Command::Product(command) => product::run(*command).await,
-            Command::Access(command) => access::run(command).await,
-            Command::Queue(command) => access::queue::run(command).await,
-            Command::Waitlist(command) => access::waitlist::run(command).await,
+            Command::Access(command) => access_mode::run(command).await,
+            Command::Queue(command) => access_mode::queue::run(command).await,
+            Command::Waitlist(command) => access_mode::waitlist::run(command).await,
             Command::Order(command) => order::run(command).await,
             Command::Buyer(command) => buyer::run(command).await,
             Command::Sink(command) => sink::run(command).await,
@@ -85,7 +87,7 @@ pub(crate) fn run(command: Command) -> Result<(), Error> {
 /// Runs a `flashsale draw` (lottery) subcommand that calls a cluster. These subcommands are not part of
 /// [`Command`], because `flashsale draw` also has a subcommand that needs no cluster.
 pub(crate) fn run_draw(command: DrawCommand) -> Result<(), Error> {
-    block_on(access::draw::run(command))
+    block_on(access_mode::draw::run(command))
 }
 
 fn block_on(command: impl Future<Output = Result<(), Error>>) -> Result<(), Error> {

@@ -11,9 +11,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::product::fields::parse_minor_units;
-use super::responses::{ListPage, Order, Refund};
+use super::response_bodies::{ListPage, Order, Refund};
 use super::table::{self, Table};
-use super::{ApiClient, ApiRequest, ConnectionArgs, Error, path};
+use super::{ApiClient, ApiRequest, ConnectionArgs, Error, url_path};
 use crate::output;
 
 /// Subcommands of `flashsale order`.
@@ -80,11 +80,11 @@ pub(crate) enum Command {
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
         Command::List { filter, limit, after, target } => {
-            let call = filter
+            let request = filter
                 .list_request()
                 .query("limit", limit.map(|limit| limit.to_string()))
                 .query("after", after);
-            target.call_and_print(call, format_list).await
+            target.call_and_print(request, format_list).await
         }
         Command::Show { id, target } => show(&id, &target).await,
         Command::Export(args) => export::run(args).await,
@@ -95,8 +95,8 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
                 .await
         }
         Command::Return { id, quantity, target } => {
-            let call = ApiRequest::post(order_path(&id, "/returns"), Some(json!({"quantity": quantity})));
-            target.call_and_print(call, format_return).await
+            let request = ApiRequest::post(order_path(&id, "/returns"), Some(json!({"quantity": quantity})));
+            target.call_and_print(request, format_return).await
         }
         Command::Sync { id, target } => {
             let render =
@@ -107,7 +107,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
 }
 
 fn order_path(id: &str, suffix: &str) -> String {
-    format!("/v1/orders/{}{suffix}", path::encode_segment(id))
+    format!("/v1/orders/{}{suffix}", url_path::encode_segment(id))
 }
 
 fn format_list(orders: ListPage<OrderDetails>) -> String {
@@ -194,7 +194,7 @@ async fn show(id: &str, target: &ConnectionArgs) -> Result<(), Error> {
 async fn list_refunds(api: &ApiClient, id: &str) -> Result<(Vec<RefundDetails>, Vec<Value>), Error> {
     let (mut pages, mut refunds) =
         (Paginator::new(api, ApiRequest::get(order_path(id, "/refunds"))), Vec::new());
-    while let Some(page) = pages.next().await? {
+    while let Some(page) = pages.next_page().await? {
         refunds.extend(page);
     }
     Ok(refunds.into_iter().unzip())

@@ -12,8 +12,8 @@ use fields::{SaleScheduleArgs, object_without_empty_members};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::path::{encode_segment, product_path as path};
-use super::responses::StockAdjustment;
+use super::response_bodies::StockAdjustment;
+use super::url_path::{encode_segment, product_path as path};
 use super::{ApiRequest, ConnectionArgs, Error};
 
 /// Subcommands of `flashsale product`.
@@ -143,8 +143,9 @@ impl ProductOrGroupArgs {
                         "{group}: {changed} of {products} products changed, {skipped} skipped (archived or frozen)"
                     )
                 };
-                let call = ApiRequest::post(format!("/v1/groups/{}{action}", encode_segment(&group)), body);
-                target.call_and_print(call, render).await
+                let request =
+                    ApiRequest::post(format!("/v1/groups/{}{action}", encode_segment(&group)), body);
+                target.call_and_print(request, render).await
             }
             (None, Some(body)) => {
                 edit::write_and_print(
@@ -176,9 +177,10 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
                 Some(sku) => Some(resolve_stored_sku(&target, sku).await?),
                 None => None,
             };
-            let call = ApiRequest::get("/v1/products").query("limit", limit.map(|limit| limit.to_string()));
-            let call = call.query("after", after).query("sku", sku).query("group", group);
-            target.call_and_print(call, format_list).await
+            let request =
+                ApiRequest::get("/v1/products").query("limit", limit.map(|limit| limit.to_string()));
+            let request = request.query("after", after).query("sku", sku).query("group", group);
+            target.call_and_print(request, format_list).await
         }
         Command::Show { id, target } => {
             target.call_and_print(ApiRequest::get(path(&id, "")), format_product).await
@@ -191,11 +193,11 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
                 ("expected_sold", json!(expected_sold)),
                 ("reason", json!(reason)),
             ]);
-            let call = ApiRequest::post(path(&id, "/stock-adjustments"), Some(body));
+            let request = ApiRequest::post(path(&id, "/stock-adjustments"), Some(body));
             let render = |adjustment: StockAdjustment| {
                 format!("{id}: {:+} units ({})", adjustment.delta, adjustment.reason)
             };
-            target.call_and_print(precondition.add_if_match_header(call), render).await
+            target.call_and_print(precondition.add_if_match_header(request), render).await
         }
         Command::Pause(selection) => selection.send("/pause", None).await,
         Command::Resume(selection) => selection.send("/resume", None).await,

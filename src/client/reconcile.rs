@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{ConnectionArgs, Error};
 use crate::config::Config;
-use crate::outbound;
+use crate::outbound_http;
 
 /// How long before `--since` to start reading, because a payment is created before its order. The gap is at
 /// most one day, the longest reservation that can be paid through the provider. The second day is a margin.
@@ -50,7 +50,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let config = Config::load(&args.config).map_err(Box::new)?;
     let proxy = config.outbound.proxy;
     let payment_config = config.payment.ok_or(Error::NoProvider { path: args.config })?;
-    let transport = outbound::provider_transport(&payment_config, proxy.as_ref());
+    let transport = outbound_http::payment_provider_transport(&payment_config, proxy.as_ref());
     let provider =
         Provider::new(transport.map_err(|source| Error::ProviderClient { source })?, &payment_config);
     let since = args.since.map(|text| catalog::time::parse(&text, args.timezone.as_ref())).transpose();
@@ -58,7 +58,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let since = since.map_or(0, |since| u64::try_from(since.as_second()).unwrap_or(0));
     let read_from = since.saturating_sub(LOOKBACK_SECS);
     let api = args.target.api_client()?;
-    let sales = order_source::list_sale_records(&api, read_from, since).await?;
+    let sales = order_source::list_paid_orders(&api, read_from, since).await?;
     let period = ReconcilePeriod { since: read_from, until: unix_secs(SystemTime::now()) };
     let mut currencies =
         sales.iter().map(|sale| (sale.intent.to_string(), sale.price.currency.to_string())).collect();

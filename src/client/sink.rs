@@ -9,9 +9,9 @@ use jiff::tz::TimeZone;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::responses::{SinkList, SinkShardStatus, SinkStatus};
+use super::response_bodies::{SinkList, SinkShardStatus, SinkStatus};
 use super::table::Table;
-use super::{ApiRequest, ConnectionArgs, Error, path};
+use super::{ApiRequest, ConnectionArgs, Error, url_path};
 
 /// Subcommands of `flashsale sink`.
 #[derive(Debug, Subcommand)]
@@ -53,7 +53,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         Command::Replay { name, from, timezone, target } => {
             let from = parse_replay_position(&from, timezone.as_ref(), Timestamp::now())
                 .map_err(|reason| Error::Usage(format!("--from: {reason}")))?;
-            let path = format!("/v1/sinks/{}/replay", path::encode_segment(&name));
+            let path = format!("/v1/sinks/{}/replay", url_path::encode_segment(&name));
             let render = |ReplayResponse { name, events }| {
                 format!("{name} continues from {from}, {events} events behind; see `flashsale sink status`")
             };

@@ -32,11 +32,11 @@ pub(crate) enum BuyerAuthConfig {
     Jwt(Box<JwtConfig>),
 }
 
-pub(super) fn read(settings: &RawSettings) -> Result<AuthConfig, Error> {
+pub(super) fn read_auth(settings: &RawSettings) -> Result<AuthConfig, Error> {
     let buyers = match settings.parse_value("auth.buyers", String::deserialize)?.as_str() {
         "open" => BuyerAuthConfig::Open,
         "service" => BuyerAuthConfig::Service,
-        "jwt" => BuyerAuthConfig::Jwt(Box::new(jwt::read(settings)?)),
+        "jwt" => BuyerAuthConfig::Jwt(Box::new(jwt::read_jwt(settings)?)),
         _ => return Err(settings.invalid_value_error("auth.buyers")),
     };
     Ok(AuthConfig { buyers, ..settings.parse_section("auth.tokens")? })

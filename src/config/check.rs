@@ -52,16 +52,16 @@ struct SettingRow {
 }
 
 /// Validates the configuration at `path` and reports its settings, restricted to `node` if given.
-pub(crate) fn build_report(path: &Path, node: Option<u64>) -> Result<ConfigReport, Error> {
-    let settings = sources::read(path)?;
+pub(crate) fn build_report(path: &Path, node_id: Option<u64>) -> Result<ConfigReport, Error> {
+    let settings = sources::read_settings(path)?;
     let config = Config::from_settings(&settings)?;
-    let nodes: Vec<&NodeSection> = match node {
+    let nodes: Vec<&NodeSection> = match node_id {
         Some(id) => vec![config.node(id)?],
         None => config.nodes.iter().collect(),
     };
     let (certificates, certificate_warnings) =
-        inspect::summarize_certificates(&config, &nodes, node.is_some())?;
-    let mut warnings = warnings::collect(&config, &nodes);
+        inspect::summarize_certificates(&config, &nodes, node_id.is_some())?;
+    let mut warnings = warnings::collect_warnings(&config, &nodes);
     warnings.extend(certificate_warnings);
     let non_list_settings = SETTINGS.iter().filter(|setting| !setting.key.contains('*'));
     let mut rows: Vec<_> =
@@ -84,7 +84,7 @@ fn build_row(setting: &SettingSpec, item: &str, config: &Config, settings: &RawS
     let (value, from) = match settings.entries.get(&key) {
         Some((value, origin)) => (mask_secrets(setting.kind, value), origin.to_string()),
         None => {
-            let derived = derived_value(setting, item, config);
+            let derived = derived_default(setting, item, config);
             (derived.unwrap_or_else(|| setting.default_value()), "default".to_owned())
         }
     };
@@ -94,7 +94,7 @@ fn build_row(setting: &SettingSpec, item: &str, config: &Config, settings: &RawS
         (Json::Null, _) => String::new(),
         _ => format_for_display(&value),
     };
-    let scope = if CLUSTER_WIDE_KEY_PREFIXES.iter().any(|section| key.starts_with(section)) {
+    let scope = if CLUSTER_WIDE_KEY_PREFIXES.iter().any(|key_prefix| key.starts_with(key_prefix)) {
         "cluster"
     } else {
         "node"
@@ -103,10 +103,10 @@ fn build_row(setting: &SettingSpec, item: &str, config: &Config, settings: &RawS
 }
 
 /// Computes the default of a setting from other settings. `item` is as in [`build_row`].
-fn derived_value(setting: &SettingSpec, item: &str, config: &Config) -> Option<Json> {
+fn derived_default(setting: &SettingSpec, item: &str, config: &Config) -> Option<Json> {
     let node = || config.node(item.parse().ok()?).ok();
     Some(match setting.key {
-        "cluster.replicas" => config.replicas().into(),
+        "cluster.replicas" => config.replica_count().into(),
         "node.*.data" => node()?.data_dir.display().to_string().into(),
         "node.*.http.advertise" => node()?.http.advertise.as_str().into(),
         "node.*.peer.advertise" => node()?.peer.as_ref()?.advertise.as_str().into(),
@@ -135,10 +135,10 @@ fn derived_value(setting: &SettingSpec, item: &str, config: &Config) -> Option<J
 /// Formats the report as a table with each setting's scope in the first column.
 impl std::fmt::Display for ConfigReport {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let widest = |text: fn(&SettingRow) -> &str| {
+        let column_width = |text: fn(&SettingRow) -> &str| {
             self.settings.iter().map(|row| text(row).chars().count()).max().unwrap_or(0)
         };
-        let (key_width, value_width) = (widest(|row| &row.key), widest(|row| &row.display_value));
+        let (key_width, value_width) = (column_width(|row| &row.key), column_width(|row| &row.display_value));
         for row in &self.settings {
             let SettingRow { key, display_value, from, scope, .. } = row;
             writeln!(f, "{scope:<7}  {key:<key_width$}  {display_value:<value_width$}  {from}")?;

@@ -22,14 +22,14 @@ pub(crate) struct DrawConfig {
 
 pub(super) fn read(settings: &RawSettings) -> Result<DrawConfig, Error> {
     let chain = if settings.is_set(CHAIN_FILE_KEY) { read_chain(settings)? } else { BeaconChain::quicknet() };
-    let texts: Vec<String> = if settings.is_set(BEACON_URLS_KEY) {
+    let url_texts: Vec<String> = if settings.is_set(BEACON_URLS_KEY) {
         settings.parse_value(BEACON_URLS_KEY, serde_json::from_value)?
     } else if chain == BeaconChain::quicknet() {
         draw::DEFAULT_RELAYS.map(str::to_owned).into()
     } else {
         return Err(settings.missing_key_error(BEACON_URLS_KEY, CHAIN_FILE_KEY));
     };
-    let urls: Option<Vec<Uri>> = texts.iter().map(|text| parse_relay_url(text)).collect();
+    let urls: Option<Vec<Uri>> = url_texts.iter().map(|text| parse_relay_url(text)).collect();
     let beacon_urls = urls
         .filter(|urls| urls.len() <= RELAYS_MAX)
         .ok_or_else(|| settings.invalid_value_error(BEACON_URLS_KEY))?;
@@ -38,13 +38,13 @@ pub(super) fn read(settings: &RawSettings) -> Result<DrawConfig, Error> {
 
 fn read_chain(settings: &RawSettings) -> Result<BeaconChain, Error> {
     let path = settings.resolve_path(CHAIN_FILE_KEY)?;
-    let reject = |cause: String| {
+    let chain_file_error = |cause: String| {
         let remedy = "expected the JSON that a drand relay serves at /CHAIN_HASH/info";
         settings
             .error_at(CHAIN_FILE_KEY, format!("`{CHAIN_FILE_KEY}`: {}: {cause}; {remedy}", path.display()))
     };
-    let json = catalog::text::read(&path).map_err(|error| reject(error.to_string()))?;
-    BeaconChain::from_info_json(json.as_bytes()).map_err(|error| reject(error.to_string()))
+    let json = catalog::text::read(&path).map_err(|error| chain_file_error(error.to_string()))?;
+    BeaconChain::from_info_json(json.as_bytes()).map_err(|error| chain_file_error(error.to_string()))
 }
 
 /// Parses a relay's URL. Plain HTTP is allowed, because nodes verify every signature that a relay returns.

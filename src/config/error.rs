@@ -39,7 +39,7 @@ pub(crate) enum Error {
     #[error(transparent)]
     Certificates(#[from] crate::tls::Error),
     #[error("[auth.jwt]: cannot create the client that fetches the keys: {0}")]
-    JwtKeyClient(#[source] crate::outbound::Error),
+    JwtKeyClient(#[source] crate::outbound_http::Error),
     #[error("--node {node}: no such node; the configuration has {known}")]
     NoSuchNode { node: u64, known: String },
 }

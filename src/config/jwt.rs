@@ -55,7 +55,7 @@ struct KeySettings {
 
 /// Reads the section and loads its key file. Errors in the keys are reported before errors in the claims
 /// policy.
-pub(super) fn read(settings: &RawSettings) -> Result<JwtConfig, Error> {
+pub(super) fn read_jwt(settings: &RawSettings) -> Result<JwtConfig, Error> {
     let section: KeySettings = settings.parse_section("auth.jwt")?;
     let mut secrets = KeySet::default();
     for secret in &section.secrets {

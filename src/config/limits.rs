@@ -30,7 +30,7 @@ pub(crate) struct LimitsConfig {
     #[serde(deserialize_with = "number::<_, _, 0, 1_000_000>")]
     pub(crate) streams: usize,
     /// Number of worker threads; at least one.
-    #[serde(deserialize_with = "threads")]
+    #[serde(deserialize_with = "thread_count")]
     pub(crate) threads: usize,
     /// Memory that the node may use, or 0 to detect it.
     #[serde(deserialize_with = "memory_bytes")]
@@ -59,7 +59,7 @@ pub(crate) struct LimitsConfig {
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct CaptchaConfig {
     /// URL of the `siteverify` endpoint.
-    #[serde(deserialize_with = "verifier_url")]
+    #[serde(deserialize_with = "captcha_url")]
     pub(crate) url: Uri,
     /// Public key that browsers send to the service.
     #[serde(deserialize_with = "public_key")]
@@ -67,7 +67,7 @@ pub(crate) struct CaptchaConfig {
     /// Secret that nodes send to the service.
     pub(crate) secret: Secret,
     /// The action that a token must have been issued for, if any.
-    #[serde(deserialize_with = "action")]
+    #[serde(deserialize_with = "captcha_action")]
     pub(crate) action: Option<String>,
     /// The sites on which a token may have been issued. An empty list accepts any site.
     #[serde(deserialize_with = "host_names")]
@@ -142,7 +142,7 @@ pub(super) fn read(settings: &RawSettings) -> Result<LimitsConfig, Error> {
     })
 }
 
-fn threads<'de, D: Deserializer<'de>>(input: D) -> Result<usize, D::Error> {
+fn thread_count<'de, D: Deserializer<'de>>(input: D) -> Result<usize, D::Error> {
     Ok(match number::<_, _, 0, 1_024>(input)? {
         0 => std::thread::available_parallelism().map_or(1, usize::from),
         threads => threads,
@@ -164,7 +164,7 @@ fn product_ids<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<String>, D::Er
     })
 }
 
-fn action<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
+fn captcha_action<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
     let is_valid = |action: &String| {
         (1..=256).contains(&action.len()) && action.bytes().all(|byte| byte.is_ascii_graphic())
     };
@@ -188,7 +188,7 @@ fn forwarded_header<'de, D: Deserializer<'de>>(input: D) -> Result<ForwardedHead
 }
 
 /// Deserializes the CAPTCHA URL. Every call carries the secret, so plain HTTP is allowed only on loopback.
-fn verifier_url<'de, D: Deserializer<'de>>(input: D) -> Result<Uri, D::Error> {
+fn captcha_url<'de, D: Deserializer<'de>>(input: D) -> Result<Uri, D::Error> {
     let is_allowed = |url: &Uri| {
         matches!(
             (url.scheme_str(), url.host()),

@@ -6,40 +6,40 @@ use super::error::Error;
 use super::model::{ClusterSection, Config, StorageConfig, Topology};
 use super::settings::RawSettings;
 use super::{
-    auth, draw, limits, nodes, outbound, payment_provider, retention, shop, sink, sources, tls, validate,
-    webhook,
+    auth, draw, limits, nodes, outbound, payment_provider, retention, sale_page, sink, sources, tls,
+    validate, webhook,
 };
 use crate::tls::load_peer_credentials;
 
 impl Config {
     /// Loads the file at `path` and applies environment overrides.
     pub(crate) fn load(path: &Path) -> Result<Config, Error> {
-        Config::from_settings(&sources::read(path)?)
+        Config::from_settings(&sources::read_settings(path)?)
     }
 
     /// Builds and validates the configuration.
     pub(super) fn from_settings(settings: &RawSettings) -> Result<Config, Error> {
         let cluster: ClusterSection = settings.parse_section("cluster")?;
         let mut config = Config {
-            nodes: nodes::read(settings)?,
+            nodes: nodes::read_nodes(settings)?,
             peer_port_error: None,
             tls: tls::read(settings)?,
             storage: settings.parse_section("storage")?,
-            auth: auth::read(settings)?,
+            auth: auth::read_auth(settings)?,
             cors: auth::read_cors(settings)?,
             sale_page: None,
             limits: limits::read(settings)?,
             traces: outbound::read_traces(settings)?,
-            outbound: outbound::read(settings)?,
+            outbound: outbound::read_outbound(settings)?,
             draw: draw::read(settings)?,
-            payment: payment_provider::read(settings, cluster.insecure)?,
-            webhooks: webhook::read(settings)?,
+            payment: payment_provider::read_payment_config(settings, cluster.insecure)?,
+            webhooks: webhook::read_webhooks(settings)?,
             sinks: sink::read(settings)?,
-            journal_retention: retention::read_journal(settings, cluster.keep_events)?,
+            journal_retention: retention::read_journal_retention(settings, cluster.keep_events)?,
             archive_after: retention::read_archive_after(settings)?,
             cluster,
         };
-        config.sale_page = shop::read(settings, &config)?;
+        config.sale_page = sale_page::read(settings, &config)?;
         validate::check(&config, settings)?;
         if let [node] = config.nodes.as_slice()
             && settings.is_set(&format!("node.{}.peer", node.id))
@@ -69,11 +69,11 @@ impl Config {
 impl Topology {
     /// Loads the file at `path` and applies environment overrides, without resolving secrets.
     pub(crate) fn load(path: &Path) -> Result<Topology, Error> {
-        let settings = sources::read(path)?;
+        let settings = sources::read_settings(path)?;
         let cluster: ClusterSection = settings.parse_section("cluster")?;
         Ok(Topology {
             cluster_name: cluster.name,
-            nodes: nodes::read(&settings)?,
+            nodes: nodes::read_nodes(&settings)?,
             tls: tls::read(&settings)?,
         })
     }
@@ -82,6 +82,6 @@ impl Topology {
 impl StorageConfig {
     /// Loads the file at `path` and applies environment overrides, without resolving secrets.
     pub(crate) fn load(path: &Path) -> Result<StorageConfig, Error> {
-        sources::read(path)?.parse_section("storage")
+        sources::read_settings(path)?.parse_section("storage")
     }
 }

@@ -136,8 +136,10 @@ impl Config {
     }
 
     /// Returns the number of replicas of each shard in a new cluster.
-    pub(crate) fn replicas(&self) -> u16 {
-        self.cluster.replicas.unwrap_or_else(|| node::Config::default_replicas(self.storage_node_count()))
+    pub(crate) fn replica_count(&self) -> u16 {
+        self.cluster
+            .replicas
+            .unwrap_or_else(|| node::Config::default_replica_count(self.storage_node_count()))
     }
 
     pub(crate) fn node(&self, id: u64) -> Result<&NodeSection, Error> {

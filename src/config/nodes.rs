@@ -63,7 +63,7 @@ struct ListenerSection {
 }
 
 /// Reads all nodes, sorted by id.
-pub(super) fn read(settings: &RawSettings) -> Result<Vec<NodeSection>, Error> {
+pub(super) fn read_nodes(settings: &RawSettings) -> Result<Vec<NodeSection>, Error> {
     let mut ids: Vec<u64> =
         settings.item_names(&NODE_SECTIONS).iter().filter_map(|id| id.parse().ok()).collect();
     ids.sort_unstable();
@@ -75,8 +75,8 @@ fn read_node(settings: &RawSettings, id: u64, has_peers: bool) -> Result<NodeSec
     Ok(NodeSection {
         id,
         attributes: NodeAttributes {
-            zone: settings.parse_value(&format!("node.{id}.zone"), zone)?,
-            role: settings.parse_value(&format!("node.{id}.role"), role)?,
+            zone: settings.parse_value(&format!("node.{id}.zone"), deserialize_zone)?,
+            role: settings.parse_value(&format!("node.{id}.role"), deserialize_role)?,
         },
         http: read_listener(settings, &http)?,
         peer: has_peers.then(|| read_listener(settings, &peer)).transpose()?,
@@ -88,7 +88,7 @@ fn read_node(settings: &RawSettings, id: u64, has_peers: bool) -> Result<NodeSec
     })
 }
 
-fn zone<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
+fn deserialize_zone<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
     deserialize_and_convert(input, |text: Option<String>| {
         // An empty value means no zone. Deployment templates produce an empty variable on a host without a
         // zone.
@@ -98,7 +98,7 @@ fn zone<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error>
     })
 }
 
-fn role<'de, D: Deserializer<'de>>(input: D) -> Result<Role, D::Error> {
+fn deserialize_role<'de, D: Deserializer<'de>>(input: D) -> Result<Role, D::Error> {
     deserialize_and_convert(input, |text: String| {
         [Role::Storage, Role::Gateway]
             .into_iter()

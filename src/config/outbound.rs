@@ -33,7 +33,7 @@ struct OutboundSection {
     no_proxy: Vec<String>,
 }
 
-pub(super) fn read(settings: &RawSettings) -> Result<OutboundConfig, Error> {
+pub(super) fn read_outbound(settings: &RawSettings) -> Result<OutboundConfig, Error> {
     let OutboundSection { proxy, no_proxy } = settings.parse_section("outbound")?;
     // reqwest accepts any `no_proxy` entry, but an entry with a port or a `*.` prefix never matches a host.
     // Reject such entries here.

@@ -41,7 +41,7 @@ struct AccountSection {
 }
 
 /// Returns `None` if there are no payment settings. `insecure` allows a remote provider over plain HTTP.
-pub(super) fn read(settings: &RawSettings, insecure: bool) -> Result<Option<Config>, Error> {
+pub(super) fn read_payment_config(settings: &RawSettings, insecure: bool) -> Result<Option<Config>, Error> {
     if !settings.is_set("payment") {
         return Ok(None);
     }

@@ -15,7 +15,10 @@ const AGE_MAX_MS: u64 = 36_525 * 86_400_000;
 
 /// Reads `[events]`. If `keep_events` is false, the retention defaults to zero: clients cannot poll for past
 /// events, so an event is not needed once its consumers have acknowledged it.
-pub(super) fn read_journal(settings: &RawSettings, keep_events: bool) -> Result<JournalRetention, Error> {
+pub(super) fn read_journal_retention(
+    settings: &RawSettings,
+    keep_events: bool,
+) -> Result<JournalRetention, Error> {
     let max_age = match keep_events || settings.is_set("events.retention") {
         true => settings.parse_value("events.retention", duration::<_, 0, AGE_MAX_MS>)?,
         false => Duration::ZERO,
@@ -27,10 +30,10 @@ pub(super) fn read_journal(settings: &RawSettings, keep_events: bool) -> Result<
 
 /// Reads `history.archive_after`, which is `None` for "off".
 pub(super) fn read_archive_after(settings: &RawSettings) -> Result<Option<Duration>, Error> {
-    settings.parse_value("history.archive_after", age_or_off)
+    settings.parse_value("history.archive_after", deserialize_age_or_off)
 }
 
-fn age_or_off<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Duration>, D::Error> {
+fn deserialize_age_or_off<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Duration>, D::Error> {
     deserialize_and_convert(input, |text: String| match text.eq_ignore_ascii_case("off") {
         true => Some(None),
         false => duration::<_, 0, AGE_MAX_MS>(serde_json::Value::from(text)).ok().map(Some),

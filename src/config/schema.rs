@@ -111,25 +111,31 @@ pub(super) struct SectionList {
     pub(super) path: &'static str,
     /// The key of the setting that identifies an item.
     pub(super) name_key: &'static str,
-    pub(super) expected: &'static str,
+    pub(super) accepted_values: &'static str,
 }
 
 pub(super) const SECTION_LISTS: &[SectionList] =
     &[NODE_SECTIONS, ACCOUNT_SECTIONS, WEBHOOK_SECTIONS, SINK_SECTIONS];
 pub(super) const NODE_SECTIONS: SectionList =
-    SectionList { path: "node", name_key: "id", expected: "[[node]] sections, one for each node" };
+    SectionList { path: "node", name_key: "id", accepted_values: "[[node]] sections, one for each node" };
 /// Payment provider accounts.
 pub(super) const ACCOUNT_SECTIONS: SectionList = SectionList {
     path: "payment.account",
     name_key: "name",
-    expected: "[[payment.account]] sections, one for each account",
+    accepted_values: "[[payment.account]] sections, one for each account",
 };
 
 /// Outbound webhook endpoints.
-pub(super) const WEBHOOK_SECTIONS: SectionList =
-    SectionList { path: "webhook", name_key: "name", expected: "[[webhook]] sections, one for each URL" };
-pub(super) const SINK_SECTIONS: SectionList =
-    SectionList { path: "sink", name_key: "name", expected: "[[sink]] sections, one for each destination" };
+pub(super) const WEBHOOK_SECTIONS: SectionList = SectionList {
+    path: "webhook",
+    name_key: "name",
+    accepted_values: "[[webhook]] sections, one for each URL",
+};
+pub(super) const SINK_SECTIONS: SectionList = SectionList {
+    path: "sink",
+    name_key: "name",
+    accepted_values: "[[sink]] sections, one for each destination",
+};
 
 impl SectionList {
     /// Returns the dotted key of the item `name`, such as `node.1`.

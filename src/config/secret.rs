@@ -39,7 +39,7 @@ impl Secret {
     }
 
     /// Like [`Secret::resolve`], but accepts any line of text. Use it for secrets not sent in HTTP headers.
-    pub(super) fn resolve_text(text: &str, base_dir: &Path) -> Result<Secret, Error> {
+    pub(super) fn resolve_free_text(text: &str, base_dir: &Path) -> Result<Secret, Error> {
         match Secret::read(text, base_dir)?.trim_start_matches('\u{feff}').trim() {
             "" => Err(Error::Empty),
             line if line.len() > TEXT_SECRET_BYTES_MAX || line.contains(char::is_control) => {

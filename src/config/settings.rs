@@ -61,7 +61,7 @@ impl RawSettings {
             return Ok(setting.kind.normalize(setting.default_value()));
         };
         let read = if matches!(setting.kind, SettingType::SecretText) {
-            Secret::resolve_text
+            Secret::resolve_free_text
         } else {
             Secret::resolve
         };

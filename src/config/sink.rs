@@ -25,7 +25,7 @@ pub(crate) struct SinkConfig {
 #[derive(Clone, Debug)]
 #[allow(clippy::large_enum_variant, reason = "there are at most 15 sinks")]
 pub(crate) enum SinkKind {
-    Postgres(postgres::Options),
+    Postgres(postgres::ConnectionOptions),
     Kafka(kafka::Options),
 }
 

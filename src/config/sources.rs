@@ -15,7 +15,7 @@ use super::settings::{RawSettings, SECRET_PLACEHOLDER, format_quoted};
 const ENV_PREFIX: &str = "FLASHSALE__";
 
 /// Reads the file at `path` and applies environment overrides.
-pub(super) fn read(path: &Path) -> Result<RawSettings, Error> {
+pub(super) fn read_settings(path: &Path) -> Result<RawSettings, Error> {
     let text =
         catalog::text::read(path).map_err(|source| Error::Unreadable { path: path.to_owned(), source })?;
     let mut reader =
@@ -103,8 +103,9 @@ impl FileReader<'_> {
 
     fn read_value(&mut self, key: String, start: usize, value: &DeValue<'_>) -> Result<(), Error> {
         if let Some(list) = SECTION_LISTS.iter().find(|list| list.path == key) {
-            let items =
-                value.as_array().ok_or_else(|| self.wrong_type_error(start, &key, value, list.expected))?;
+            let items = value
+                .as_array()
+                .ok_or_else(|| self.wrong_type_error(start, &key, value, list.accepted_values))?;
             return items.iter().try_for_each(|item| self.read_item(list, item.span().start, item.get_ref()));
         }
         if schema::is_section(&key) {
@@ -117,8 +118,10 @@ impl FileReader<'_> {
         let Some(setting) = schema::find_setting(&key) else {
             return Err(Error::UnknownKey { origin, nearest: schema::nearest_key(&key), key });
         };
-        let pairs =
-            value.as_table().filter(|_| matches!(setting.kind, SettingType::KeyValueList)).and_then(to_pairs);
+        let pairs = value
+            .as_table()
+            .filter(|_| matches!(setting.kind, SettingType::KeyValueList))
+            .and_then(to_key_value_list);
         let Some(value) = pairs.or_else(|| to_json(value)).filter(|value| setting.kind.accepts(value)) else {
             return Err(self.wrong_type_error(start, &key, value, setting.accepted_values));
         };
@@ -127,8 +130,9 @@ impl FileReader<'_> {
     }
 
     fn read_item(&mut self, list: &SectionList, start: usize, item: &DeValue<'_>) -> Result<(), Error> {
-        let table =
-            item.as_table().ok_or_else(|| self.wrong_type_error(start, list.path, item, list.expected))?;
+        let table = item
+            .as_table()
+            .ok_or_else(|| self.wrong_type_error(start, list.path, item, list.accepted_values))?;
         let (origin, key) = (self.origin(start), list.item_key(list.name_key));
         let expected = schema::accepted_values(&format!("{}.{}", list.item_key("*"), list.name_key));
         let Some(name) = table.get(list.name_key) else {
@@ -198,7 +202,7 @@ fn is_valid_item_name(text: &str) -> bool {
 }
 
 /// Converts a table of strings to a list of `KEY=VALUE`.
-fn to_pairs(table: &DeTable<'_>) -> Option<Json> {
+fn to_key_value_list(table: &DeTable<'_>) -> Option<Json> {
     table
         .iter()
         .map(|(key, value)| Some(format!("{}={}", key.get_ref(), value.get_ref().as_str()?)))

@@ -51,7 +51,9 @@ fn check_timeouts(config: &Config, settings: &RawSettings) -> Result<(), Error> 
 /// Different nodes may share a listen address such as `0.0.0.0:8080`, because they can run on different
 /// machines.
 fn check_addresses(config: &Config, settings: &RawSettings) -> Result<(), Error> {
-    let claim_address = |keys_by_address: &mut BTreeMap<String, String>, key: String, address: String| {
+    let register_unique_address = |keys_by_address: &mut BTreeMap<String, String>,
+                                   key: String,
+                                   address: String| {
         let Some(other_key) = keys_by_address.insert(address.clone(), key.clone()) else { return Ok(()) };
         let message =
             format!("`{key}` is {address}, the same as `{other_key}`; each listener needs its own address");
@@ -62,9 +64,9 @@ fn check_addresses(config: &Config, settings: &RawSettings) -> Result<(), Error>
         let mut listening = BTreeMap::new();
         for (section, listener) in node.listeners() {
             let key = |name| format!("node.{}.{section}.{name}", node.id);
-            claim_address(&mut listening, key("listen"), listener.listen.to_string())?;
+            register_unique_address(&mut listening, key("listen"), listener.listen.to_string())?;
             let name = if settings.is_set(&key("advertise")) { "advertise" } else { "listen" };
-            claim_address(&mut advertised, key(name), listener.advertise.clone())?;
+            register_unique_address(&mut advertised, key(name), listener.advertise.clone())?;
         }
     }
     Ok(())

@@ -16,14 +16,14 @@ pub(crate) const NO_FAILOVER_WARNING: &str = "a single node has no failover: sal
                                       only copy of the data; run `flashsale backup` regularly";
 
 impl Config {
-    pub(crate) fn warnings(&self, id: u64) -> Vec<String> {
-        let nodes: Vec<&NodeSection> = self.nodes.iter().filter(|node| node.id == id).collect();
-        collect(self, &nodes)
+    pub(crate) fn warnings(&self, node_id: u64) -> Vec<String> {
+        let nodes: Vec<&NodeSection> = self.nodes.iter().filter(|node| node.id == node_id).collect();
+        collect_warnings(self, &nodes)
     }
 }
 
 /// Returns the warnings for `config` that apply to `nodes`.
-pub(super) fn collect(config: &Config, nodes: &[&NodeSection]) -> Vec<String> {
+pub(super) fn collect_warnings(config: &Config, nodes: &[&NodeSection]) -> Vec<String> {
     let token_warnings = short_tokens(config).map(|(key, length)| short_token_warning(key, length));
     let has_tokens = api_tokens(config).next().is_some();
     let is_plain_http = !config.tls.as_ref().is_some_and(TlsConfig::is_https_enabled);
@@ -41,10 +41,10 @@ pub(super) fn collect(config: &Config, nodes: &[&NodeSection]) -> Vec<String> {
 }
 
 fn replica_warning(config: &Config) -> Option<String> {
-    let (nodes, replicas) = (config.storage_node_count(), config.replicas());
-    if nodes < usize::from(replicas) {
+    let (storage_node_count, replicas) = (config.storage_node_count(), config.replica_count());
+    if storage_node_count < usize::from(replicas) {
         return Some(format!(
-            "`cluster.replicas` is {replicas}, but the number of storage nodes is {nodes}, so these nodes can join a \
+            "`cluster.replicas` is {replicas}, but the number of storage nodes is {storage_node_count}, so these nodes can join a \
              cluster but cannot bootstrap one; for a new cluster, add storage nodes or lower `cluster.replicas`"
         ));
     }
@@ -139,8 +139,9 @@ fn audience_warning(config: &Config) -> Option<String> {
 /// Warns if the buyers' sale page loads third-party scripts and shares its origin with the admin console.
 /// Those scripts could then use an operator's console session.
 fn shared_origin_warning(config: &Config, node: &NodeSection) -> Option<String> {
-    let shop = config.sale_page.as_ref()?;
-    let loads_scripts = shop.captcha.is_some() || matches!(shop.payment_form, Some(PaymentFormKind::Stripe));
+    let sale_page = config.sale_page.as_ref()?;
+    let loads_scripts =
+        sale_page.captcha.is_some() || matches!(sale_page.payment_form, Some(PaymentFormKind::Stripe));
     (loads_scripts && node.admin.is_none()).then(|| {
         format!(
             "node {0} serves the console on the same listener as the sale page, whose payment or CAPTCHA scripts \

@@ -40,7 +40,7 @@ struct WebhookSection {
 }
 
 /// Reads all webhooks in file order.
-pub(super) fn read(settings: &RawSettings) -> Result<Vec<WebhookConfig>, Error> {
+pub(super) fn read_webhooks(settings: &RawSettings) -> Result<Vec<WebhookConfig>, Error> {
     let names = settings.item_names(&WEBHOOK_SECTIONS);
     if names.len() > WEBHOOKS_AND_SINKS_MAX {
         let message = format!(

@@ -34,12 +34,13 @@ const QUEUED_REQUESTS_MAX: usize = 256;
 /// Sends buyers until the stock is sold, no buyers are left or the sale times out.
 pub(super) async fn run_buyers(plan: DemoPlan, generator: &Rc<LoadGenerator>) {
     let started_at = generator.stats.borrow().started_at;
-    let arrived = send_new_buyers(&plan, generator, started_at).await;
+    let arrived_count = send_new_buyers(&plan, generator, started_at).await;
     if let Some(rate) = plan.arrivals_per_sec {
-        let (attempts, buyer_numbers) = ((plan.buyers - arrived).into(), arrived.into()..plan.buyers.into());
+        let (attempt_count, buyer_numbers) =
+            ((plan.buyer_count - arrived_count).into(), arrived_count.into()..plan.buyer_count.into());
         let schedule = ArrivalSchedule {
             attempts_per_sec: rate.into(),
-            attempts,
+            attempt_count,
             buyer_numbers,
             stop: CancellationToken::new(),
         };
@@ -48,7 +49,7 @@ pub(super) async fn run_buyers(plan: DemoPlan, generator: &Rc<LoadGenerator>) {
         // Wait for the outstanding requests before ending the arrival phase, or the measured rate would omit
         // them. If requests are sent in batches, thousands can be in flight.
         let LoadProgress { arrivals, completed_attempts, .. } = &*generator.progress;
-        while generator.waiting_count() > 0
+        while generator.waiting_request_count() > 0
             || (plan.batch_size.is_some() && completed_attempts.get() < arrivals.get())
         {
             tokio::time::sleep(TICK_INTERVAL).await;
@@ -67,7 +68,7 @@ async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut rate, mut last_tick, mut next_buyer) = (ArrivalRate::new(plan.stock, peak_rate), started_at, 0);
     let mut warming_up = true;
-    while next_buyer < plan.buyers {
+    while next_buyer < plan.buyer_count {
         ticks.tick().await;
         let now = Instant::now();
         warming_up = warming_up && is_warming_up(plan, generator, started_at);
@@ -80,13 +81,13 @@ async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started
         let capacity = if generator.is_checkout_backlogged() { 0 } else { free_capacity(generator) };
         let due_arrivals = match plan.watch_pace {
             Some(pace) => pace
-                .arrivals_by(now - started_at, plan.stock, plan.buyers)
+                .arrivals_by(now - started_at, plan.stock, plan.buyer_count)
                 .saturating_sub(next_buyer as usize),
             None => rate.arrivals_in(now - last_tick, warming_up),
         };
         last_tick = now;
         for _ in 0..due_arrivals.min(capacity) {
-            if next_buyer < plan.buyers {
+            if next_buyer < plan.buyer_count {
                 generator.progress.arrivals.add(1);
                 start_reservation(generator, BuyerAttempt::first(next_buyer.into()));
                 next_buyer += 1;
@@ -123,18 +124,18 @@ async fn send_returning_buyers(generator: &Rc<LoadGenerator>, deadline: Instant)
             let count = limit.min(queued.len());
             queued.drain(..count).collect()
         };
-        returning.into_iter().for_each(|visit| start_reservation(generator, visit));
+        returning.into_iter().for_each(|attempt| start_reservation(generator, attempt));
     }
 }
 
 /// Returns how many more reservation requests may wait for a connection.
 fn free_capacity(generator: &LoadGenerator) -> usize {
-    let limit = if generator.is_attempt_queue_full() {
+    let limit = if generator.is_request_queue_full() {
         0
     } else {
         QUEUED_REQUESTS_MAX + generator.workload.batch_size.unwrap_or(0)
     };
-    limit.saturating_sub(generator.waiting_count())
+    limit.saturating_sub(generator.waiting_request_count())
 }
 
 /// Converts elapsed time into a number of arrivals.

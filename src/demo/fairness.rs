@@ -41,34 +41,35 @@ pub(super) async fn verify(
     cluster: &LocalCluster,
     stats: &ClientStats,
 ) -> Result<FairnessReport, Error> {
-    let (api, access) = (cluster.api_client()?, &stats.queue_or_draw);
+    let (api, entrant_stats) = (cluster.api_client()?, &stats.queue_or_draw_stats);
     let orders = loadgen::fetch_orders(&api, DemoPlan::PRODUCT_ID).await?;
     let mut bypassed: BTreeSet<_> =
         orders.iter().map(|order| &*order.buyer_id).chain(stats.buyers_with_holds()).collect();
     bypassed.retain(|&id| {
-        !access.buyers.get(id).is_some_and(|buyer| buyer.was_admitted_or_won || buyer.has_offer)
+        !entrant_stats.buyers.get(id).is_some_and(|buyer| buyer.was_admitted_or_won || buyer.has_offer)
     });
     let mut violations: Vec<_> =
         bypassed.iter().map(|id| format!("{id} got a unit without admission")).collect();
     if mode == AccessMode::Draw {
-        let path = cluster.directory.file_path("proof.json");
+        let path = cluster.cluster_dir.file_path("proof.json");
         api.download(&ApiRequest::get(group_path("/draw/proof")), &path).await?;
         let read = |path| std::fs::read(path).map_err(|source| Error::ReadDrawProof { source });
-        let (proof, chain) = (read(path)?, read(cluster.directory.beacon_chain_path())?);
-        violations.extend(check_proof(&proof, &chain, access).err().map(|error| format!("draw: {error}")));
+        let (proof, chain) = (read(path)?, read(cluster.cluster_dir.beacon_chain_path())?);
+        violations
+            .extend(check_proof(&proof, &chain, entrant_stats).err().map(|error| format!("draw: {error}")));
     }
-    violations.extend(access.violations.iter().cloned());
+    violations.extend(entrant_stats.violations.iter().cloned());
     violations.truncate(VIOLATIONS_MAX);
     Ok(FairnessReport {
         mode,
         ok: violations.is_empty(),
         violations,
-        joined: access.buyers.len(),
-        polls: access.polls,
-        selected: access.buyers.values().filter(|buyer| buyer.was_admitted_or_won).count(),
-        offers: access.buyers.values().filter(|buyer| buyer.has_offer).count(),
+        joined: entrant_stats.buyers.len(),
+        polls: entrant_stats.poll_count,
+        selected: entrant_stats.buyers.values().filter(|buyer| buyer.was_admitted_or_won).count(),
+        offers: entrant_stats.buyers.values().filter(|buyer| buyer.has_offer).count(),
         bypassed: bypassed.len(),
-        timing_checked: (mode == AccessMode::Draw).then_some(access.commitment.is_some()),
+        timing_checked: (mode == AccessMode::Draw).then_some(entrant_stats.commitment.is_some()),
     })
 }
 
@@ -77,10 +78,10 @@ pub(super) async fn verify(
 fn check_proof(
     proof: &[u8],
     chain: &[u8],
-    access: &QueueOrDrawStats,
+    entrant_stats: &QueueOrDrawStats,
 ) -> Result<(), Box<dyn std::error::Error>> {
     let mut proof = Proof::from_json(proof)?;
-    let commitment = access.commitment.as_deref().map(draw::parse_hex).transpose()?;
+    let commitment = entrant_stats.commitment.as_deref().map(draw::parse_hex).transpose()?;
     let report =
         proof.verify(&BeaconChain::from_info_json(chain)?, &VerifyOptions { ticket: None, commitment })?;
     let ranking = proof.draw_winners(proof.signature.ok_or("the proof has no signature")?)?;
@@ -89,7 +90,7 @@ fn check_proof(
     // Every entry is for one unit, so the winners are the first tickets.
     let (winners, losers) = ranked_tickets.split_at(report.winner_count);
     let tickets = |filter: fn(&EntrantRecord) -> bool| -> BTreeSet<&String> {
-        access.buyers.values().filter(|buyer| filter(buyer)).flat_map(|buyer| &buyer.ticket).collect()
+        entrant_stats.buyers.values().filter(|buyer| filter(buyer)).flat_map(|buyer| &buyer.ticket).collect()
     };
     let offered_tickets = tickets(|buyer| buyer.has_offer);
     if tickets(|_| true) != ranked_tickets.iter().collect() {
@@ -139,14 +140,14 @@ mod tests {
         let mut proof = Proof::commit(&manifest, entries.collect());
         let ranking = proof.draw_winners(beacon.sign(5)).expect("a valid manifest");
         let check = |buyer_count: usize, winner: usize, offered: usize| {
-            let mut access = QueueOrDrawStats::default();
+            let mut entrant_stats = QueueOrDrawStats::default();
             for (rank, &index) in ranking.iter().enumerate().take(buyer_count) {
                 let ticket = Some(hex::encode(proof.entries[index as usize].ticket));
                 let buyer =
                     EntrantRecord { ticket, was_admitted_or_won: rank == winner, has_offer: rank == offered };
-                access.buyers.insert(rank.to_string(), buyer);
+                entrant_stats.buyers.insert(rank.to_string(), buyer);
             }
-            let result = check_proof(&proof.to_json(), beacon.to_info_json().as_bytes(), &access);
+            let result = check_proof(&proof.to_json(), beacon.to_info_json().as_bytes(), &entrant_stats);
             result.err().map(|error| error.to_string()).unwrap_or_default()
         };
         assert_eq!(check(3, 0, 1), "");

@@ -12,7 +12,7 @@ use crate::client::{ApiClient, ApiRequest, ClusterStatus};
 use crate::loadgen::{LeaderOutage, LoadProgress};
 use crate::up::LocalCluster;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(1);
+const CONDITION_POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Interval between requests for the leader's id.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout of each wait. A demo that is slowed down for watching adds its own duration in `wait_until`.
@@ -45,7 +45,7 @@ pub(super) async fn kill_and_restart(
     }
     let Some(node) = cluster.node(leader) else { return Ok(None) };
     outage.record_kill();
-    node.signal(Signal::KILL);
+    node.send_signal(Signal::KILL);
     // Fails only if the process was already reaped.
     let _ = node.wait().await;
     outage.record_exit();
@@ -83,7 +83,7 @@ async fn wait_until(plan: &DemoPlan, condition: impl Fn() -> bool) -> bool {
         if start.elapsed() > WAIT_TIMEOUT + plan.watch_delay(WatchPace::duration) {
             return false;
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
+        tokio::time::sleep(CONDITION_POLL_INTERVAL).await;
     }
     true
 }

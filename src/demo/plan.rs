@@ -129,7 +129,7 @@ pub(super) struct DemoPlan {
     pub(super) arrivals_per_sec: Option<u32>,
     pub(super) batch_size: Option<usize>,
     pub(super) stock: u32,
-    pub(super) buyers: u32,
+    pub(super) buyer_count: u32,
     pub(super) kills_leader: bool,
     pub(super) seed: u64,
 }
@@ -157,36 +157,38 @@ impl DemoPlan {
         } else {
             100
         });
-        let buyers = args.buyers.unwrap_or(match (access_mode, watch_pace) {
+        let buyer_count = args.buyers.unwrap_or(match (access_mode, watch_pace) {
             (Some(_), _) => 2_500,
             (None, Some(_)) => stock.saturating_mul(BUYERS_PER_UNIT_MIN).max(5_000),
             (None, None) => 100_000,
         });
-        if access_mode.is_some() && (stock > QUEUE_OR_DRAW_STOCK_MAX || buyers > QUEUE_OR_DRAW_BUYERS_MAX) {
+        if access_mode.is_some()
+            && (stock > QUEUE_OR_DRAW_STOCK_MAX || buyer_count > QUEUE_OR_DRAW_BUYERS_MAX)
+        {
             return Err(Error::TooLargeForQueueOrDraw {
                 stock: QUEUE_OR_DRAW_STOCK_MAX,
                 buyers: QUEUE_OR_DRAW_BUYERS_MAX,
             });
         }
-        let min = stock.saturating_mul(BUYERS_PER_UNIT_MIN);
-        if buyers < min {
-            return Err(Error::TooFewBuyers { buyers, stock, min });
+        let buyers_min = stock.saturating_mul(BUYERS_PER_UNIT_MIN);
+        if buyer_count < buyers_min {
+            return Err(Error::TooFewBuyers { buyers: buyer_count, stock, min: buyers_min });
         }
         if let Some(rate) = arrivals_per_sec {
             batch.check_rate(rate)?;
-            if buyers.div_ceil(rate) > ARRIVAL_SECS_MAX {
-                return Err(Error::RateTooLow { rate, buyers });
+            if buyer_count.div_ceil(rate) > ARRIVAL_SECS_MAX {
+                return Err(Error::RateTooLow { rate, buyers: buyer_count });
             }
         }
         // Six digits, so that the seed is easy to retype.
-        let seed = args.seed.unwrap_or_else(|| RandomState::new().hash_one(buyers) % 1_000_000);
+        let seed = args.seed.unwrap_or_else(|| RandomState::new().hash_one(buyer_count) % 1_000_000);
         Ok(DemoPlan {
             access_mode,
             watch_pace,
             arrivals_per_sec,
             batch_size: batch.size(),
             stock,
-            buyers,
+            buyer_count,
             kills_leader: !args.no_kill_leader,
             seed,
         })
@@ -198,7 +200,7 @@ impl DemoPlan {
     }
 
     pub(super) fn sale_timeout(&self) -> Duration {
-        let arrival_seconds = self.arrivals_per_sec.map_or(0, |rate| self.buyers / rate);
+        let arrival_seconds = self.arrivals_per_sec.map_or(0, |rate| self.buyer_count / rate);
         DemoPlan::SALE_TIMEOUT
             + self.watch_delay(WatchPace::duration) * 3
             + Duration::from_secs(arrival_seconds.into())
@@ -208,7 +210,7 @@ impl DemoPlan {
         let extra_seconds = match self.access_mode {
             // A winner's reservation starts at the draw, so it must last until all buyers have read their
             // results.
-            Some(AccessMode::Draw) => self.buyers / 1_000,
+            Some(AccessMode::Draw) => self.buyer_count / 1_000,
             // Thousands of reservations can be granted at once, and their buyers then wait their turn to pay.
             None if self.arrivals_per_sec.is_some() || self.batch_size.is_some() => {
                 (self.stock / 1_000).min(30)
@@ -237,7 +239,7 @@ impl DemoPlan {
 
     /// Returns the payment simulator's options. Fault rates are low. Rate limits are high enough to pay for
     /// the whole stock within a minute, or as fast as a `--watch` sale needs.
-    pub(super) fn provider_options(&self) -> Result<SimulatorOptions, Error> {
+    pub(super) fn payment_simulator_options(&self) -> Result<SimulatorOptions, Error> {
         let faults = FaultScript::parse(&format!("seed = {}\n{PROVIDER_FAULT_SCRIPT}", self.seed));
         let defaults = SimulatorOptions::default();
         let needed_rate = self.stock / DemoPlan::PAYMENT_WINDOW_SECS;

@@ -15,14 +15,17 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Totals from the simulator's ledger, and the ways in which it disagrees with the orders.
 pub(super) struct LedgerSummary {
-    pub(super) captured_payments: u64,
-    pub(super) successful_refunds: u64,
-    pub(super) injected_faults: u64,
+    pub(super) captured_payment_count: u64,
+    pub(super) successful_refund_count: u64,
+    pub(super) injected_fault_count: u64,
     pub(super) violations: Vec<String>,
 }
 
 /// Compares the ledger with the orders, retrying until they match or `SETTLE_TIMEOUT` elapses.
-pub(super) async fn verify(provider: &RunningSimulator, api: &ApiClient) -> Result<LedgerSummary, Error> {
+pub(super) async fn verify_ledger(
+    provider: &RunningSimulator,
+    api: &ApiClient,
+) -> Result<LedgerSummary, Error> {
     let mut intents: Vec<AuditedIntent> = Vec::new();
     let violations = loadgen::retry_until_no_violations(SETTLE_TIMEOUT, async || {
         let orders = loadgen::fetch_orders(api, DemoPlan::PRODUCT_ID).await?;
@@ -32,11 +35,11 @@ pub(super) async fn verify(provider: &RunningSimulator, api: &ApiClient) -> Resu
     let violations = violations.await?;
     let refunds = intents.iter().flat_map(|intent| &intent.refunds);
     Ok(LedgerSummary {
-        captured_payments: intents.iter().filter(|intent| intent.captured > 0).count() as u64,
-        successful_refunds: refunds
+        captured_payment_count: intents.iter().filter(|intent| intent.captured > 0).count() as u64,
+        successful_refund_count: refunds
             .filter(|refund| refund.status == simulator::RefundStatus::Succeeded)
             .count() as u64,
-        injected_faults: provider.fault_counts().into_iter().sum(),
+        injected_fault_count: provider.fault_counts().into_iter().sum(),
         violations,
     })
 }
@@ -61,9 +64,10 @@ fn compare_orders_with_charges(orders: &[Order], intents: &[AuditedIntent]) -> V
         let payments = charges_by_reservation.remove(order.reservation_id.as_str()).unwrap_or_default();
         let amounts: Vec<i64> = payments.iter().map(|intent| intent.captured - intent.refunded).collect();
         if amounts.len() != 1 || amounts.first().copied() != i64::try_from(order.amount).ok() {
-            let money = |amount| catalog::money::format_with_currency(amount, &order.currency);
-            let charges: Vec<String> = amounts.iter().map(|amount| money(amount.unsigned_abs())).collect();
-            let (price, charges) = (money(order.amount), charges.join(", "));
+            let format_money = |amount| catalog::money::format_with_currency(amount, &order.currency);
+            let charges: Vec<String> =
+                amounts.iter().map(|amount| format_money(amount.unsigned_abs())).collect();
+            let (price, charges) = (format_money(order.amount), charges.join(", "));
             violations.push(format!("order {} of {price} was charged [{charges}]", order.id));
         }
         if order.capture != "captured" {

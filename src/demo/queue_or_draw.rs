@@ -32,8 +32,8 @@ pub(super) fn group_path(suffix: &str) -> String {
 /// Configures the demo's product group to sell through a queue or a draw. The buyers get time to join before
 /// the queue starts admitting them or the draw closes.
 pub(super) async fn set_access_mode(plan: &DemoPlan, mode: AccessMode, api: &ApiClient) -> Result<(), Error> {
-    let buyers = u64::from(plan.buyers);
-    let join_time = Duration::from_millis(3_000 + buyers) + plan.watch_delay(WatchPace::join_period);
+    let buyer_count = u64::from(plan.buyer_count);
+    let join_time = Duration::from_millis(3_000 + buyer_count) + plan.watch_delay(WatchPace::join_period);
     let join_deadline = format!("{:.3}", Timestamp::now() + join_time);
     let max_active = plan.stock / if plan.watch_pace.is_some() { 4 } else { 2 };
     let access = match mode {
@@ -41,7 +41,7 @@ pub(super) async fn set_access_mode(plan: &DemoPlan, mode: AccessMode, api: &Api
         // period. The period grows with the number of buyers, so that the total poll rate stays bounded.
         AccessMode::Queue => json!({
             "mode": mode, "opens_at": join_deadline, "max_active": max_active,
-            "admission_seconds": 3 + buyers / 500,
+            "admission_seconds": 3 + buyer_count / 500,
         }),
         AccessMode::Draw => {
             json!({ "mode": mode, "closes_at": join_deadline, "draw_delay_seconds": DRAW_DELAY_SECONDS })
@@ -60,10 +60,10 @@ pub(super) async fn run_buyers(
 ) {
     let draw_done = CancellationToken::new();
     let mut buyers = JoinSet::new();
-    for number in 0..plan.buyers {
+    for number in 0..plan.buyer_count {
         let buyer = QueueOrDrawBuyer::new(generator, BuyerAttempt::first(number.into()));
         let (delay, draw_done) =
-            (plan.watch_delay(WatchPace::join_period) * number / plan.buyers, draw_done.clone());
+            (plan.watch_delay(WatchPace::join_period) * number / plan.buyer_count, draw_done.clone());
         buyers.spawn_local(async move {
             sleep(delay).await;
             match mode {
@@ -76,7 +76,7 @@ pub(super) async fn run_buyers(
     let has_time = || started_at.elapsed() < plan.sale_timeout();
     // These extra buyers bypass the queue or draw, and must all be refused. The demo also uses their requests
     // to measure how long the cluster is unavailable after its leader is killed.
-    for bypassing_buyer in u64::from(plan.buyers).. {
+    for bypassing_buyer in u64::from(plan.buyer_count).. {
         loadgen::reserve(generator, BuyerAttempt::first(bypassing_buyer)).await;
         if mode == AccessMode::Draw && !draw_done.is_cancelled() && is_draw_done(api, generator).await {
             draw_done.cancel();
@@ -106,7 +106,7 @@ async fn is_draw_done(api: &ApiClient, generator: &LoadGenerator) -> bool {
     if draw.commitment.is_some()
         && draw.round_due_at.parse().is_ok_and(|due_at: Timestamp| Timestamp::now() < due_at)
     {
-        generator.stats.borrow_mut().queue_or_draw.commitment = draw.commitment;
+        generator.stats.borrow_mut().queue_or_draw_stats.commitment = draw.commitment;
     }
     draw.status == "done"
 }

@@ -42,10 +42,14 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     let mut signals = ShutdownSignals::install()?;
     let temp_dir = tempfile::Builder::new().prefix("flashsale-demo-").tempdir();
     let temp_dir = temp_dir.map_err(|source| Error::TemporaryDirectory { source })?;
-    output::print_note(format_args!("{} units, {} buyers, --seed {}", plan.stock, plan.buyers, plan.seed));
+    output::print_note(format_args!(
+        "{} units, {} buyers, --seed {}",
+        plan.stock, plan.buyer_count, plan.seed
+    ));
     let ports = ClusterPorts::pick_free(DEFAULT_NODE_COUNT)?;
-    let (directory, options) = (ClusterDir::open(temp_dir.path(), false)?, LocalClusterOptions::default());
-    let mut cluster = LocalCluster::start(directory, ports, plan.provider_options()?, &options).await?;
+    let (cluster_dir, options) = (ClusterDir::open(temp_dir.path(), false)?, LocalClusterOptions::default());
+    let mut cluster =
+        LocalCluster::start(cluster_dir, ports, plan.payment_simulator_options()?, &options).await?;
     let mut prompts = plan.watch_pace.map(WatchPrompts::new);
     let result = tokio::select! {
         result = sell_and_verify(&plan, &mut cluster, prompts.as_mut(), args.json) => result,
@@ -90,7 +94,7 @@ async fn sell_and_verify(
     let outage = Arc::default();
     let (stats, killed_node) = run_sale(plan, cluster, &outage, console_node).await?;
     loadgen::warn_if_behind_schedule(&stats);
-    let ledger = provider_ledger::verify(&cluster.provider, &cluster.api_client()?).await?;
+    let ledger = provider_ledger::verify_ledger(&cluster.provider, &cluster.api_client()?).await?;
     cluster.wait_ready().await?;
     let workload = plan.workload();
     let verification = loadgen::verify(&workload, &nodes_to_verify(cluster)?, &stats, true).await?;
@@ -100,12 +104,12 @@ async fn sell_and_verify(
     let totals = SalesTotals {
         sold,
         oversold: verification.orders.max(sold).saturating_sub(workload.stock),
-        captured: ledger.captured_payments,
-        refunded: ledger.successful_refunds,
+        captured: ledger.captured_payment_count,
+        refunded: ledger.successful_refund_count,
     };
     let conditions = RunConditions {
-        buyers: plan.buyers.into(),
-        provider_faults: Some(ledger.injected_faults),
+        buyers: plan.buyer_count.into(),
+        provider_faults: Some(ledger.injected_fault_count),
         killed_node,
     };
     let report = LoadReport::new(&workload, conditions, &stats, &outage, totals, verification);
@@ -161,7 +165,7 @@ async fn run_sale(
     console_node: Option<u64>,
 ) -> Result<(ClientStats, Option<u64>), Error> {
     let progress = Arc::new(LoadProgress::default());
-    let nodes = cluster.nodes.iter().map(|node| node.http.into()).collect();
+    let nodes = cluster.nodes.iter().map(|node| node.http_address.into()).collect();
     let config = LoadConfig {
         workload: plan.workload(),
         nodes,
@@ -182,6 +186,6 @@ async fn run_sale(
     };
     tokio::select! {
         result = sale => result,
-        never = loadgen::show_progress(plan.buyers.into(), &progress, outage) => match never {},
+        never = loadgen::show_progress(plan.buyer_count.into(), &progress, outage) => match never {},
     }
 }

@@ -58,12 +58,13 @@ impl WatchPace {
     /// Returns the number of buyers who have arrived after `elapsed`. The rate rises steadily until the units
     /// are gone. The other buyers then come in one wave.
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "from 0 to `buyers`")]
-    pub(super) fn arrivals_by(self, elapsed: Duration, stock: u32, buyers: u32) -> usize {
-        let time = elapsed.div_duration_f64(self.0);
+    pub(super) fn arrivals_by(self, elapsed: Duration, stock: u32, buyer_count: u32) -> usize {
+        let elapsed_fraction = elapsed.div_duration_f64(self.0);
         let early_buyers = f64::from(stock) * BUYERS_PER_UNIT_SOLD;
-        let ramp = (time / SOLD_OUT_TIME_FRACTION).min(1.0).powi(2);
-        let wave = ((time - SOLD_OUT_TIME_FRACTION) / (1.0 - SOLD_OUT_TIME_FRACTION)).clamp(0.0, 1.0);
+        let ramp = (elapsed_fraction / SOLD_OUT_TIME_FRACTION).min(1.0).powi(2);
+        let wave =
+            ((elapsed_fraction - SOLD_OUT_TIME_FRACTION) / (1.0 - SOLD_OUT_TIME_FRACTION)).clamp(0.0, 1.0);
         let wave = wave * wave * (3.0 - 2.0 * wave);
-        (early_buyers * ramp + (f64::from(buyers) - early_buyers) * wave).ceil() as usize
+        (early_buyers * ramp + (f64::from(buyer_count) - early_buyers) * wave).ceil() as usize
     }
 }

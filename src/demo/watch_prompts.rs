@@ -54,11 +54,11 @@ impl WatchPrompts {
 
     /// Waits for Enter or the end of the input. Returns at once without a terminal.
     async fn prompt(&mut self, text: &str) {
-        let Some(enter) = &mut self.enter_presses else { return };
+        let Some(enter_presses) = &mut self.enter_presses else { return };
         // Discard any earlier key press, so that it does not answer this prompt.
-        let _ = enter.try_recv();
+        let _ = enter_presses.try_recv();
         output::print_note(text);
-        enter.recv().await;
+        enter_presses.recv().await;
     }
 }
 

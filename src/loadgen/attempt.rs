@@ -19,7 +19,7 @@ pub(super) struct AttemptResult<'a> {
     pub(super) status: u16,
     pub(super) code: Option<&'a str>,
     #[serde(borrow)]
-    pub(super) reservation: Option<GrantedHold<'a>>,
+    pub(super) reservation: Option<GrantedReservation<'a>>,
     /// Whether a sold-out product's units may become available again.
     #[serde(default)]
     pub(super) may_return: bool,
@@ -29,7 +29,7 @@ pub(super) struct AttemptResult<'a> {
 }
 
 #[derive(Clone, Copy, Debug, Deserialize)]
-pub(super) struct GrantedHold<'a> {
+pub(super) struct GrantedReservation<'a> {
     id: &'a str,
 }
 
@@ -37,7 +37,7 @@ impl<'a> AttemptResult<'a> {
     pub(super) fn from_response(response: &'a RawResponse) -> AttemptResult<'a> {
         let mut result = AttemptResult { status: response.status, ..AttemptResult::default() };
         if response.status == 201 {
-            result.reservation = response.str_field("id").map(|id| GrantedHold { id });
+            result.reservation = response.str_field("id").map(|id| GrantedReservation { id });
         } else {
             result.code = response.str_field("code");
             result.may_return = result.code == Some("sold_out") && response.is_field_true("may_return");
@@ -57,21 +57,22 @@ pub(super) struct AttemptTiming {
 /// Starts an attempt without waiting for it. If batching is enabled, the attempt joins the next batch
 /// request. Otherwise it runs in a task of its own.
 pub(crate) fn start_reservation(generator: &Rc<LoadGenerator>, attempt: BuyerAttempt) {
-    generator.task_started();
+    generator.record_task_start();
     if let Some(queue) = &generator.batch_queue {
         return queue.push(attempt);
     }
     let generator = Rc::clone(generator);
     tokio::task::spawn_local(async move {
         reserve(&generator, attempt).await;
-        generator.task_finished();
+        generator.record_task_finish();
     });
 }
 
 /// Sends a reservation request, and starts the checkout if the reservation is granted. Returns the final
 /// response, or `None` if the retries timed out.
 pub(crate) async fn reserve(generator: &Rc<LoadGenerator>, attempt: BuyerAttempt) -> Option<RawResponse> {
-    let build_request = || generator.request_factory.reserve(attempt, &attempt.buyer_id(&generator.workload));
+    let build_request =
+        || generator.request_factory.reserve_request(attempt, &attempt.buyer_id(&generator.workload));
     let retry_rejected = generator.workload.behavior == BuyerBehavior::Realistic;
     let outcome = generator.reservation_pool.send(build_request, retry_rejected).await;
     let timing = AttemptTiming {
@@ -87,7 +88,7 @@ pub(crate) async fn reserve(generator: &Rc<LoadGenerator>, attempt: BuyerAttempt
 /// Records a reservation request that the load generator dropped because its own queue was full.
 pub(super) fn record_not_sent(generator: &LoadGenerator) {
     generator.progress.completed_attempts.add(1);
-    generator.stats.borrow_mut().attempts += 1;
+    generator.stats.borrow_mut().attempt_count += 1;
     generator.stats.borrow_mut().unserved_attempts += 1;
     record_refusal(generator, "not_sent");
 }
@@ -127,8 +128,8 @@ pub(super) fn start_checkout(generator: &Rc<LoadGenerator>, attempt: BuyerAttemp
     generator.stats.borrow_mut().record_grant(Instant::now(), &generator.outage);
     generator.progress.granted_holds.add(1);
     generator.progress.held_units.add(1);
-    generator.task_started();
-    tokio::task::spawn_local(checkout::run(Rc::clone(generator), attempt, reservation.to_owned()));
+    generator.record_task_start();
+    tokio::task::spawn_local(checkout::run_checkout(Rc::clone(generator), attempt, reservation.to_owned()));
 }
 
 fn record_refusal(generator: &LoadGenerator, code: &str) {

@@ -133,7 +133,7 @@ async fn send_batches(generator: Rc<LoadGenerator>, queue: Rc<BatchQueue>, mut c
     let mut batch = Vec::new();
     loop {
         queue.take_batch(&mut batch).await;
-        generator.stats.borrow_mut().batches += 1;
+        generator.stats.borrow_mut().batch_count += 1;
         let request = generator.request_factory.reserve_batch(batch.iter().map(|pending| pending.attempt));
         let outcome = client.send(&request, false).await;
         let delay = record_results(&generator, &mut batch, &outcome);
@@ -154,7 +154,7 @@ fn record_results(
     let count = batch.len();
     let results = outcome.response.as_ref().map(|response| parse_results(response, count));
     let (done_at, mut delay, mut index) = (Instant::now(), RETRY_DELAY, 0);
-    let retries_rejected = generator.workload.behavior == BuyerBehavior::Realistic;
+    let should_retry_rejected = generator.workload.behavior == BuyerBehavior::Realistic;
     batch.retain_mut(|pending| {
         let mut result = results.as_ref().map(|results| results[index]).map_err(|timeout| **timeout);
         index += 1;
@@ -162,9 +162,9 @@ fn record_results(
         pending.may_have_applied |=
             outcome.may_have_applied || result.is_ok_and(|result| result.status == 504);
         // If an earlier send may have taken effect, a 429 or 503 does not reveal whether it did. Such an
-        // attempt is therefore retried even if `retries_rejected` is false.
+        // attempt is therefore retried even if `should_retry_rejected` is false.
         let is_final = match result {
-            Ok(result) if should_retry(result.status, retries_rejected || pending.may_have_applied) => {
+            Ok(result) if should_retry(result.status, should_retry_rejected || pending.may_have_applied) => {
                 let wait = Duration::from_secs(result.retry_after);
                 if (done_at - first_sent_at).saturating_add(wait) < RETRY_TIMEOUT {
                     delay = delay.max(wait);
@@ -180,7 +180,7 @@ fn record_results(
         let timing =
             AttemptTiming { started_at: pending.arrived_at, last_sent_at: outcome.last_sent_at, done_at };
         attempt::record_result(generator, pending.attempt, timing, result);
-        generator.task_finished();
+        generator.record_task_finish();
         false
     });
     delay

@@ -8,7 +8,7 @@ use super::workload::{BuyerBehavior, Workload};
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BuyerAttempt {
     pub(super) buyer_number: u64,
-    pub(super) earlier_attempts: u64,
+    pub(super) earlier_attempt_count: u64,
     /// The scheduled send time. If it is set, latency is measured from it instead of from the first send.
     pub(super) scheduled_at: Option<Instant>,
     /// If false, the buyer tries to pay and every card is declined.
@@ -35,17 +35,25 @@ pub(super) enum HoldAction {
 
 impl BuyerAttempt {
     pub(crate) fn first(buyer_number: u64) -> BuyerAttempt {
-        BuyerAttempt { buyer_number, earlier_attempts: 0, scheduled_at: None, has_valid_card: true }
+        BuyerAttempt { buyer_number, earlier_attempt_count: 0, scheduled_at: None, has_valid_card: true }
     }
 
-    pub(crate) fn scheduled_at(buyer: u64, earlier_attempts: u64, scheduled_at: Instant) -> BuyerAttempt {
-        BuyerAttempt { earlier_attempts, scheduled_at: Some(scheduled_at), ..BuyerAttempt::first(buyer) }
+    pub(crate) fn new_scheduled(
+        buyer_number: u64,
+        earlier_attempt_count: u64,
+        scheduled_at: Instant,
+    ) -> BuyerAttempt {
+        BuyerAttempt {
+            earlier_attempt_count,
+            scheduled_at: Some(scheduled_at),
+            ..BuyerAttempt::first(buyer_number)
+        }
     }
 
     /// Returns the buyer's next attempt, or `None` after `REPEAT_ATTEMPTS_MAX` repeat attempts.
     pub(super) fn next_attempt(self) -> Option<BuyerAttempt> {
-        (self.earlier_attempts < REPEAT_ATTEMPTS_MAX).then_some(BuyerAttempt {
-            earlier_attempts: self.earlier_attempts + 1,
+        (self.earlier_attempt_count < REPEAT_ATTEMPTS_MAX).then_some(BuyerAttempt {
+            earlier_attempt_count: self.earlier_attempt_count + 1,
             scheduled_at: None,
             ..self
         })
@@ -59,9 +67,9 @@ impl BuyerAttempt {
         think_time_max: Duration,
     ) -> HoldAction {
         let mut random = SeededRng::new(seed, self.buyer_number);
-        let think_time = think_time_max * u32::try_from(random.below(100)).unwrap_or(0) / 100;
-        let auth_time = Duration::from_millis(40 + random.below(260));
-        let roll = random.below(100);
+        let think_time = think_time_max * u32::try_from(random.next_below(100)).unwrap_or(0) / 100;
+        let auth_time = Duration::from_millis(40 + random.next_below(260));
+        let roll = random.next_below(100);
         match behavior {
             _ if !self.has_valid_card => {
                 HoldAction::Pay { think_time, auth_time, cards: [TestCard::Declined; 3] }
@@ -73,8 +81,8 @@ impl BuyerAttempt {
             }
             // A buyer may abandon or cancel a hold only on the first attempt, and pays on later ones.
             BuyerBehavior::Realistic => match roll {
-                0..15 if self.earlier_attempts == 0 => HoldAction::Abandon,
-                15..25 if self.earlier_attempts == 0 => HoldAction::Cancel { think_time },
+                0..15 if self.earlier_attempt_count == 0 => HoldAction::Abandon,
+                15..25 if self.earlier_attempt_count == 0 => HoldAction::Cancel { think_time },
                 _ => HoldAction::Pay { think_time, auth_time, cards: random_card_sequence(&mut random) },
             },
         }
@@ -85,7 +93,7 @@ impl BuyerAttempt {
     }
 
     pub(super) fn idempotency_key(self) -> String {
-        format!("visit-{}-{}", self.buyer_number, self.earlier_attempts)
+        format!("visit-{}-{}", self.buyer_number, self.earlier_attempt_count)
     }
 }
 
@@ -107,7 +115,7 @@ pub(super) type CardSequence = [TestCard; 3];
 /// Returns a random sequence of cards. The last card always succeeds.
 fn random_card_sequence(random: &mut SeededRng) -> CardSequence {
     use TestCard::{AuthFails, AuthSucceeds, Declined, Good};
-    match random.below(100) {
+    match random.next_below(100) {
         0..70 => [Good; 3],
         70..80 => [Declined, Good, Good],
         80..85 => [Declined, Declined, Good],
@@ -144,7 +152,7 @@ impl SeededRng {
     }
 
     /// Returns a number in `0..bound`.
-    fn below(&mut self, bound: u64) -> u64 {
+    fn next_below(&mut self, bound: u64) -> u64 {
         self.next() % bound.max(1)
     }
 

@@ -22,7 +22,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(60);
 const POLL_TIMEOUT: Duration = Duration::from_secs(100);
 
 /// Pays for, cancels or abandons a hold, as the workload determines for this buyer, and records the outcome.
-pub(super) async fn run(generator: Rc<LoadGenerator>, attempt: BuyerAttempt, reservation: String) {
+pub(super) async fn run_checkout(generator: Rc<LoadGenerator>, attempt: BuyerAttempt, reservation: String) {
     let buyer = attempt.buyer_id(&generator.workload);
     let active_hold = ActiveHold { generator: &generator, attempt, buyer: &buyer, reservation: &reservation };
     let Workload { behavior, seed, think_time_max, .. } = generator.workload;
@@ -55,7 +55,7 @@ pub(super) async fn run(generator: Rc<LoadGenerator>, attempt: BuyerAttempt, res
         HoldOutcome::TooLate | HoldOutcome::Expired | HoldOutcome::Cancelled | HoldOutcome::Unknown => {}
     }
     generator.stats.borrow_mut().holds.push(hold);
-    generator.task_finished();
+    generator.record_task_finish();
 }
 
 /// A hold that its buyer has not yet paid or cancelled.
@@ -72,7 +72,7 @@ impl ActiveHold<'_> {
         for (try_number, card) in (1..).zip(cards) {
             self.generator.progress.units_in_payment.add(1);
             let build_request = |requests: &RequestFactory| {
-                requests.pay(self.attempt, self.buyer, self.reservation, try_number, card)
+                requests.pay_request(self.attempt, self.buyer, self.reservation, try_number, card)
             };
             let outcome = match self.send(build_request).await {
                 Some(response) if response.status == 202 => self.await_payment(card, auth_time).await,
@@ -115,7 +115,8 @@ impl ActiveHold<'_> {
     }
 
     async fn poll(&self) -> Option<PolledReservation> {
-        let response = self.send(|requests| requests.get_reservation(self.buyer, self.reservation)).await?;
+        let response =
+            self.send(|requests| requests.get_reservation_request(self.buyer, self.reservation)).await?;
         serde_json::from_slice(&response.body).ok()
     }
 
@@ -131,7 +132,7 @@ impl ActiveHold<'_> {
     }
 
     async fn cancel(&self) -> HoldOutcome {
-        match self.send(|requests| requests.cancel(self.buyer, self.reservation)).await {
+        match self.send(|requests| requests.cancel_request(self.buyer, self.reservation)).await {
             Some(response) if response.status == 200 => match response.str_field("status") {
                 Some("expired") => HoldOutcome::Expired,
                 _ => HoldOutcome::Cancelled,

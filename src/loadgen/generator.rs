@@ -27,7 +27,7 @@ const CHECKOUT_CONCURRENCY: usize = 48;
 /// Checkout queue length above which new arrivals are paused.
 const CHECKOUT_QUEUE_MAX: usize = 200;
 /// Maximum reservation requests waiting for a connection. At this limit, they use about 100 MB of memory.
-const WAITING_ATTEMPTS_MAX: usize = 100_000;
+const WAITING_REQUESTS_MAX: usize = 100_000;
 
 /// State shared by all simulated buyers.
 pub(crate) struct LoadGenerator {
@@ -45,7 +45,7 @@ pub(crate) struct LoadGenerator {
     /// Buyers who will try again if units become available.
     pub(crate) returning_buyers: RefCell<VecDeque<BuyerAttempt>>,
     /// The number of unfinished reservation requests, plus the reservations whose checkout is unfinished.
-    in_flight: Cell<usize>,
+    in_flight_count: Cell<usize>,
     /// Cancelled once all buyers have arrived.
     pub(crate) arrivals_done: CancellationToken,
     /// Cancelled to make the buyers in a queue or on a waitlist stop polling.
@@ -92,7 +92,7 @@ async fn run(
 ) -> Result<ClientStats, Error> {
     let LoadConfig { workload, nodes, progress, outage } = config;
     let nodes = Rc::new(TargetNodes::new(nodes));
-    let auth_client = crate::outbound::client([], None);
+    let auth_client = crate::outbound_http::external_client([], None);
     let card_auth_client = auth_client.map_err(|error| Error::Thread { reason: error.to_string() })?;
     let generator = Rc::new(LoadGenerator {
         request_factory: RequestFactory::new(&workload),
@@ -104,7 +104,7 @@ async fn run(
         progress,
         outage,
         returning_buyers: RefCell::default(),
-        in_flight: Cell::new(0),
+        in_flight_count: Cell::new(0),
         arrivals_done: CancellationToken::new(),
         sale_ended: CancellationToken::new(),
         stats: RefCell::new(ClientStats::new()),
@@ -119,29 +119,29 @@ async fn run(
 
 impl LoadGenerator {
     /// Counts a reservation request or a checkout as in flight.
-    pub(super) fn task_started(&self) {
-        self.in_flight.set(self.in_flight.get() + 1);
+    pub(super) fn record_task_start(&self) {
+        self.in_flight_count.set(self.in_flight_count.get() + 1);
     }
 
     /// Counts a reservation request or a checkout as finished.
-    pub(super) fn task_finished(&self) {
-        self.in_flight.set(self.in_flight.get().saturating_sub(1));
+    pub(super) fn record_task_finish(&self) {
+        self.in_flight_count.set(self.in_flight_count.get().saturating_sub(1));
     }
 
     pub(crate) fn is_idle(&self) -> bool {
-        self.in_flight.get() == 0
+        self.in_flight_count.get() == 0
     }
 
     /// Returns the number of reservation requests that are waiting for a connection.
-    pub(crate) fn waiting_count(&self) -> usize {
+    pub(crate) fn waiting_request_count(&self) -> usize {
         self.batch_queue.as_ref().map_or(self.reservation_pool.waiter_count(), |queue| queue.ready_count())
     }
 
     /// Returns whether the waiting reservation requests have reached the limit that bounds their memory use.
-    pub(crate) fn is_attempt_queue_full(&self) -> bool {
+    pub(crate) fn is_request_queue_full(&self) -> bool {
         self.batch_queue
             .as_ref()
-            .map_or(self.waiting_count() >= WAITING_ATTEMPTS_MAX, |queue| queue.is_full())
+            .map_or(self.waiting_request_count() >= WAITING_REQUESTS_MAX, |queue| queue.is_full())
     }
 
     /// Returns whether the checkout queue is so long that reservations could expire before they are paid.

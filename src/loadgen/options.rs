@@ -16,7 +16,7 @@ pub(crate) struct BatchArgs {
         num_args = 0..=1,
         default_missing_value = "500",
         allow_negative_numbers = true,
-        value_parser = parse_size
+        value_parser = parse_batch_size
     )]
     batch: Option<usize>,
 }
@@ -40,7 +40,7 @@ pub(crate) fn parse_rate(text: &str) -> Result<u32, &'static str> {
     rate.ok_or("expected a number of attempts per second from 1 to 1000000, like 10000")
 }
 
-fn parse_size(text: &str) -> Result<usize, &'static str> {
+fn parse_batch_size(text: &str) -> Result<usize, &'static str> {
     let size = text.parse().ok().filter(|size| (1..=1_000).contains(size));
     size.ok_or("expected a number of attempts from 1 to 1000")
 }

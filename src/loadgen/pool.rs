@@ -13,7 +13,7 @@ use super::request::RawRequest;
 pub(crate) struct ClientPool {
     nodes: Rc<TargetNodes>,
     permits: Semaphore,
-    waiters: Cell<usize>,
+    waiter_count: Cell<usize>,
     /// Idle clients, reused in LIFO order to keep the number of open connections low.
     idle_clients: RefCell<Vec<FailoverClient>>,
     /// The number of clients created. New clients use this number to choose their first node, round-robin.
@@ -26,7 +26,7 @@ impl ClientPool {
         ClientPool {
             nodes,
             permits: Semaphore::new(size),
-            waiters: Cell::new(0),
+            waiter_count: Cell::new(0),
             idle_clients: RefCell::default(),
             client_count: Cell::new(0),
         }
@@ -36,20 +36,20 @@ impl ClientPool {
     /// so that waiting tasks stay small.
     pub(super) async fn send(
         &self,
-        build: impl FnOnce() -> RawRequest,
+        build_request: impl FnOnce() -> RawRequest,
         retry_rejected: bool,
     ) -> RetryOutcome {
-        self.waiters.set(self.waiters.get() + 1);
+        self.waiter_count.set(self.waiter_count.get() + 1);
         let _permit = self.permits.acquire().await;
-        self.waiters.set(self.waiters.get() - 1);
+        self.waiter_count.set(self.waiter_count.get() - 1);
         let mut client = self.idle_clients.borrow_mut().pop().unwrap_or_else(|| self.create_client());
-        let outcome = client.send(&build(), retry_rejected).await;
+        let outcome = client.send(&build_request(), retry_rejected).await;
         self.idle_clients.borrow_mut().push(client);
         outcome
     }
 
     pub(crate) fn waiter_count(&self) -> usize {
-        self.waiters.get()
+        self.waiter_count.get()
     }
 
     fn create_client(&self) -> FailoverClient {

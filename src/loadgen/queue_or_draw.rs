@@ -22,7 +22,7 @@ const WINNERS_PER_INVALID_CARD: u64 = 10;
 pub(crate) struct QueueOrDrawStats {
     /// The buyers who joined the queue or entered the draw, by id.
     pub(crate) buyers: BTreeMap<String, EntrantRecord>,
-    pub(crate) polls: u64,
+    pub(crate) poll_count: u64,
     /// The hash of the draw's entries and stock, as published by the cluster. It is recorded only if it was
     /// seen before the random value that decides the draw was due.
     pub(crate) commitment: Option<String>,
@@ -114,9 +114,9 @@ impl QueueOrDrawBuyer {
         }
         self.update_record(|buyer| buyer.was_admitted_or_won = true);
         {
-            let winners = &mut self.generator.stats.borrow_mut().queue_or_draw.winner_count;
-            self.attempt.has_valid_card = !winners.is_multiple_of(WINNERS_PER_INVALID_CARD);
-            *winners += 1;
+            let winner_count = &mut self.generator.stats.borrow_mut().queue_or_draw_stats.winner_count;
+            self.attempt.has_valid_card = !winner_count.is_multiple_of(WINNERS_PER_INVALID_CARD);
+            *winner_count += 1;
         }
         attempt::start_checkout(&self.generator, self.attempt, &entry.reservation_id?);
         Some(())
@@ -135,9 +135,10 @@ impl QueueOrDrawBuyer {
             }
             is_sale_on.then_some(())?;
             // Buyers further back poll less often, which bounds the total rate.
-            let quarters_ahead = entry.ahead? * 4 / self.generator.workload.stock;
-            is_sale_on =
-                self.sleep_unless_sale_ends(POLL_INTERVAL * u32::try_from(1 + quarters_ahead).ok()?).await;
+            let stock_quarters_ahead = entry.ahead? * 4 / self.generator.workload.stock;
+            is_sale_on = self
+                .sleep_unless_sale_ends(POLL_INTERVAL * u32::try_from(1 + stock_quarters_ahead).ok()?)
+                .await;
         }
     }
 
@@ -158,8 +159,8 @@ impl QueueOrDrawBuyer {
     /// failure is recorded as a violation.
     async fn poll(&self, path: &str) -> Option<EntryResponse> {
         let result = self.send("GET", path, "").await;
-        let stats = &mut self.generator.stats.borrow_mut().queue_or_draw;
-        stats.polls += 1;
+        let stats = &mut self.generator.stats.borrow_mut().queue_or_draw_stats;
+        stats.poll_count += 1;
         result.map_err(|reason| stats.violations.push(format!("GET {path} for {}: {reason}", self.id))).ok()
     }
 
@@ -178,6 +179,8 @@ impl QueueOrDrawBuyer {
     }
 
     fn update_record(&self, change: impl FnOnce(&mut EntrantRecord)) {
-        change(self.generator.stats.borrow_mut().queue_or_draw.buyers.entry(self.id.clone()).or_default());
+        change(
+            self.generator.stats.borrow_mut().queue_or_draw_stats.buyers.entry(self.id.clone()).or_default(),
+        );
     }
 }

@@ -100,8 +100,9 @@ struct LatencyPercentiles {
 
 impl LatencyPercentiles {
     fn from_histogram(micros: &Histogram<u64>) -> LatencyPercentiles {
-        let millis_at = |quantile| millis(Duration::from_micros(micros.value_at_quantile(quantile)));
-        let max = millis(Duration::from_micros(micros.max()));
+        let millis_at =
+            |quantile| to_rounded_millis(Duration::from_micros(micros.value_at_quantile(quantile)));
+        let max = to_rounded_millis(Duration::from_micros(micros.max()));
         LatencyPercentiles {
             p50: millis_at(0.5),
             p90: millis_at(0.9),
@@ -127,8 +128,8 @@ impl LoadReport {
             stock: workload.stock,
             buyers: conditions.buyers,
             seed: workload.seed,
-            attempts: stats.attempts,
-            granted: stats.grants_before_kill + stats.grants_after_kill,
+            attempts: stats.attempt_count,
+            granted: stats.grants_before_leader_kill + stats.grants_after_leader_kill,
             refused: stats.refusals_by_code.clone(),
             unknown: stats.unknown_outcomes,
             totals,
@@ -136,18 +137,18 @@ impl LoadReport {
             provider_faults: conditions.provider_faults,
             leader_kills: u64::from(conditions.killed_node.is_some()),
             killed_node: conditions.killed_node,
-            grants_before_kill: stats.grants_before_kill,
-            grants_after_kill: stats.grants_after_kill,
+            grants_before_kill: stats.grants_before_leader_kill,
+            grants_after_kill: stats.grants_after_leader_kill,
             failover_ms: outage.duration().map(whole_millis),
-            seconds: (millis(stats.finished_at - stats.started_at) / 10.0).round() / 100.0,
+            seconds: (to_rounded_millis(stats.finished_at - stats.started_at) / 10.0).round() / 100.0,
             arrival_seconds: arrival_time.as_secs_f64(),
             attempts_per_second: per_second(arrival_attempts, arrival_time),
             attempts_in_best_second: stats.peak_rate(),
             rate: stats.rate,
-            batch: workload.batch_size.map(|size| BatchReport { size, requests: stats.batches }),
+            batch: workload.batch_size.map(|size| BatchReport { size, requests: stats.batch_count }),
             latency_ms: LatencyPercentiles::from_histogram(&stats.latency),
             measured: stats.latency.len(),
-            excluded: stats.excluded_latencies,
+            excluded: stats.excluded_latency_count,
             audit: verification,
         }
     }
@@ -235,6 +236,6 @@ impl fmt::Display for LoadReport {
 }
 
 /// Converts to milliseconds, rounded to two decimals.
-fn millis(duration: Duration) -> f64 {
+fn to_rounded_millis(duration: Duration) -> f64 {
     (duration.as_secs_f64() * 100_000.0).round() / 100.0
 }

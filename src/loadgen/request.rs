@@ -29,7 +29,7 @@ pub(super) struct RequestFactory {
     /// id.
     attempt_json_prefix: String,
     /// Header lines included in every request.
-    headers: String,
+    shared_headers: String,
 }
 
 const JSON_CONTENT_TYPE: &str = "content-type: application/json\r\n";
@@ -44,13 +44,13 @@ impl RequestFactory {
                 r#"{{"product_id":{product},"quantity":1,"buyer_id":"{buyer_prefix}-"#
             ),
             reservations_path: format!("/v1/products/{}/reservations", workload.product),
-            headers: token.unwrap_or_default(),
+            shared_headers: token.unwrap_or_default(),
         }
     }
 
     /// Builds a request. Each line of `headers` must end in CRLF.
     fn build(&self, method: &str, path: &str, buyer: &str, headers: &str, body: &str) -> RawRequest {
-        let (shared_headers, length) = (&self.headers, body.len());
+        let (shared_headers, length) = (&self.shared_headers, body.len());
         let request_line = format!("{method} {path} HTTP/1.1\r\n");
         let headers_and_body =
             format!("{shared_headers}buyer-id: {buyer}\r\n{headers}content-length: {length}\r\n\r\n{body}");
@@ -58,17 +58,17 @@ impl RequestFactory {
     }
 
     /// Builds a reservation request for one unit.
-    pub(super) fn reserve(&self, attempt: BuyerAttempt, buyer: &str) -> RawRequest {
+    pub(super) fn reserve_request(&self, attempt: BuyerAttempt, buyer: &str) -> RawRequest {
         let headers = format!("idempotency-key: {}\r\n{JSON_CONTENT_TYPE}", attempt.idempotency_key());
         self.build("POST", &self.reservations_path, buyer, &headers, "{\"quantity\":1}")
     }
 
     /// Builds a batch of reservation requests for one unit each. The buyer ids and idempotency keys are the
-    /// same as in requests built by [`RequestFactory::reserve`].
+    /// same as in requests built by [`RequestFactory::reserve_request`].
     pub(super) fn reserve_batch(&self, attempts: impl ExactSizeIterator<Item = BuyerAttempt>) -> RawRequest {
         let mut body = String::with_capacity(self.estimate_batch_bytes(attempts.len()));
         body.push_str(r#"{"attempts":["#);
-        for (index, BuyerAttempt { buyer_number, earlier_attempts, .. }) in attempts.enumerate() {
+        for (index, BuyerAttempt { buyer_number, earlier_attempt_count, .. }) in attempts.enumerate() {
             if index > 0 {
                 body.push(',');
             }
@@ -76,7 +76,7 @@ impl RequestFactory {
             // Writing to a string cannot fail.
             let _ = write!(
                 body,
-                r#"{buyer_number}","idempotency_key":"visit-{buyer_number}-{earlier_attempts}"}}"#
+                r#"{buyer_number}","idempotency_key":"visit-{buyer_number}-{earlier_attempt_count}"}}"#
             );
         }
         body.push_str("]}");
@@ -89,7 +89,7 @@ impl RequestFactory {
     }
 
     pub(super) fn batch_request(&self, body: &str) -> RawRequest {
-        let (shared_headers, length) = (&self.headers, body.len());
+        let (shared_headers, length) = (&self.shared_headers, body.len());
         let request_line = "POST /v1/reservations/batch HTTP/1.1\r\n".to_owned();
         let headers_and_body =
             format!("{shared_headers}{JSON_CONTENT_TYPE}content-length: {length}\r\n\r\n{body}");
@@ -101,12 +101,12 @@ impl RequestFactory {
         self.build(method, path, buyer, if body.is_empty() { "" } else { JSON_CONTENT_TYPE }, body)
     }
 
-    pub(super) fn cancel(&self, buyer: &str, reservation: &str) -> RawRequest {
+    pub(super) fn cancel_request(&self, buyer: &str, reservation: &str) -> RawRequest {
         self.build("DELETE", &format!("/v1/reservations/{reservation}"), buyer, "", "")
     }
 
     /// Builds a payment request for a reservation. Each `try_number` has its own idempotency key.
-    pub(super) fn pay(
+    pub(super) fn pay_request(
         &self,
         attempt: BuyerAttempt,
         buyer: &str,
@@ -122,7 +122,7 @@ impl RequestFactory {
         self.build("POST", &format!("/v1/reservations/{reservation}/payment"), buyer, &headers, &body)
     }
 
-    pub(super) fn get_reservation(&self, buyer: &str, reservation: &str) -> RawRequest {
+    pub(super) fn get_reservation_request(&self, buyer: &str, reservation: &str) -> RawRequest {
         self.build("GET", &format!("/v1/reservations/{reservation}"), buyer, "", "")
     }
 }

@@ -25,7 +25,7 @@ const LAG_WARNING_MS: u64 = 50;
 pub(crate) struct ArrivalSchedule {
     /// Reservation requests per second.
     pub(crate) attempts_per_sec: u64,
-    pub(crate) attempts: u64,
+    pub(crate) attempt_count: u64,
     /// The range of buyer numbers. Requests cycle through these buyers.
     pub(crate) buyer_numbers: Range<u64>,
     /// Cancelling this token stops the schedule from starting more requests.
@@ -58,18 +58,18 @@ impl ArrivalSchedule {
     /// for the payments.
     pub(crate) async fn run_arrivals(&self, generator: &Rc<LoadGenerator>) {
         let started_at = Instant::now();
-        let (arrived, lag) = self.send_attempts(generator, started_at).await;
+        let (arrival_count, lag) = self.send_attempts(generator, started_at).await;
         while generator.progress.completed_attempts.get() < generator.progress.arrivals.get() {
             tokio::time::sleep(TICK_INTERVAL).await;
         }
         // Measure at least until the next request would have been due. Otherwise a short run could report a
         // higher rate than was scheduled.
-        let elapsed = Instant::now().max(self.scheduled_at(started_at, arrived)) - started_at;
+        let elapsed = Instant::now().max(self.scheduled_at(started_at, arrival_count)) - started_at;
         let mut stats = generator.stats.borrow_mut();
         stats.end_arrival_phase();
         stats.rate = Some(RateReport {
             offered: self.attempts_per_sec,
-            achieved: per_second(arrived.saturating_sub(stats.unserved_attempts), elapsed),
+            achieved: per_second(arrival_count.saturating_sub(stats.unserved_attempts), elapsed),
             lag_ms: u64::try_from(lag.as_millis()).unwrap_or(u64::MAX),
         });
     }
@@ -78,25 +78,25 @@ impl ArrivalSchedule {
     async fn send_attempts(&self, generator: &Rc<LoadGenerator>, started_at: Instant) -> (u64, Duration) {
         let mut ticks = interval(TICK_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut arrived, mut lag, mut due_at) = (0, Duration::ZERO, started_at);
-        while arrived < self.attempts {
+        let (mut arrival_count, mut lag, mut due_at) = (0, Duration::ZERO, started_at);
+        while arrival_count < self.attempt_count {
             tokio::select! {
                 _ = ticks.tick() => {}
                 () = self.stop.cancelled() => break,
             }
             let now = Instant::now();
             lag = lag.max(now.saturating_duration_since(due_at));
-            while arrived < self.attempts && due_at <= now {
+            while arrival_count < self.attempt_count && due_at <= now {
                 generator.progress.arrivals.add(1);
-                match generator.is_attempt_queue_full() {
-                    false => start_reservation(generator, self.build_attempt(arrived, due_at)),
+                match generator.is_request_queue_full() {
+                    false => start_reservation(generator, self.build_attempt(arrival_count, due_at)),
                     true => record_not_sent(generator),
                 }
-                arrived += 1;
-                due_at = self.scheduled_at(started_at, arrived);
+                arrival_count += 1;
+                due_at = self.scheduled_at(started_at, arrival_count);
             }
         }
-        (arrived, lag)
+        (arrival_count, lag)
     }
 
     fn scheduled_at(&self, started_at: Instant, index: u64) -> Instant {
@@ -104,8 +104,12 @@ impl ArrivalSchedule {
     }
 
     fn build_attempt(&self, index: u64, scheduled_at: Instant) -> BuyerAttempt {
-        let buyers = self.buyer_numbers.end - self.buyer_numbers.start;
-        BuyerAttempt::scheduled_at(self.buyer_numbers.start + index % buyers, index / buyers, scheduled_at)
+        let buyer_count = self.buyer_numbers.end - self.buyer_numbers.start;
+        BuyerAttempt::new_scheduled(
+            self.buyer_numbers.start + index % buyer_count,
+            index / buyer_count,
+            scheduled_at,
+        )
     }
 }
 
@@ -175,7 +179,7 @@ mod tests {
         };
         let schedule = ArrivalSchedule {
             attempts_per_sec: 100,
-            attempts: 40,
+            attempt_count: 40,
             buyer_numbers: 0..10,
             stop: CancellationToken::new(),
         };

@@ -16,9 +16,9 @@ const LATENCY_MAX_MICROS: u64 = 60_000_000;
 #[derive(Debug)]
 pub(crate) struct ClientStats {
     /// Number of completed reservation requests. A request and its retries count once.
-    pub(super) attempts: u64,
-    pub(super) grants_before_kill: u64,
-    pub(super) grants_after_kill: u64,
+    pub(super) attempt_count: u64,
+    pub(super) grants_before_leader_kill: u64,
+    pub(super) grants_after_leader_kill: u64,
     /// Reservation requests completed in each second since the start.
     attempts_by_second: Vec<u64>,
     /// Refusal counts by the error code in the response.
@@ -27,7 +27,7 @@ pub(crate) struct ClientStats {
     /// Reservation requests that were not sent, or that ended with no response, a 429 or a 5xx.
     pub(super) unserved_attempts: u64,
     /// Number of batch requests sent, including retries. A batch request carries many reservation requests.
-    pub(super) batches: u64,
+    pub(super) batch_count: u64,
     /// The offered and achieved request rates. Set only if buyers arrived on a fixed schedule, once that
     /// schedule ends.
     pub(super) rate: Option<RateReport>,
@@ -35,11 +35,11 @@ pub(crate) struct ClientStats {
     pub(super) latency: Histogram<u64>,
     /// Number of reservation requests left out of `latency` because they overlapped the outage that follows
     /// when the demo kills the shard leader.
-    pub(super) excluded_latencies: u64,
+    pub(super) excluded_latency_count: u64,
     pub(super) holds: Vec<HoldRecord>,
     pub(super) declined_cards: u64,
     /// Results of the buyers who go through a queue, a waitlist or a draw (lottery).
-    pub(crate) queue_or_draw: QueueOrDrawStats,
+    pub(crate) queue_or_draw_stats: QueueOrDrawStats,
     pub(crate) started_at: Instant,
     /// When new buyers stopped arriving: the number of reservation requests completed by then, and the time.
     pub(super) arrivals_end: Option<(u64, Instant)>,
@@ -49,21 +49,21 @@ pub(crate) struct ClientStats {
 impl ClientStats {
     pub(super) fn new() -> ClientStats {
         ClientStats {
-            attempts: 0,
-            grants_before_kill: 0,
-            grants_after_kill: 0,
+            attempt_count: 0,
+            grants_before_leader_kill: 0,
+            grants_after_leader_kill: 0,
             attempts_by_second: Vec::new(),
             refusals_by_code: BTreeMap::new(),
             unknown_outcomes: 0,
             unserved_attempts: 0,
-            batches: 0,
+            batch_count: 0,
             rate: None,
             latency: Histogram::new_with_bounds(1, LATENCY_MAX_MICROS, 3)
                 .expect("the histogram bounds and precision are valid"),
-            excluded_latencies: 0,
+            excluded_latency_count: 0,
             holds: Vec::new(),
             declined_cards: 0,
-            queue_or_draw: QueueOrDrawStats::default(),
+            queue_or_draw_stats: QueueOrDrawStats::default(),
             started_at: Instant::now(),
             arrivals_end: None,
             finished_at: Instant::now(),
@@ -73,10 +73,10 @@ impl ClientStats {
     /// Counts a completed reservation request, and records its latency unless the request overlapped
     /// `outage`.
     pub(super) fn record_attempt(&mut self, sent_at: Instant, done_at: Instant, outage: &LeaderOutage) {
-        self.attempts += 1;
+        self.attempt_count += 1;
         self.count_by_second(done_at);
         if outage.overlaps(sent_at, done_at) {
-            self.excluded_latencies += 1;
+            self.excluded_latency_count += 1;
         } else {
             let micros = u64::try_from((done_at - sent_at).as_micros()).unwrap_or(u64::MAX);
             self.latency.saturating_record(micros);
@@ -96,8 +96,8 @@ impl ClientStats {
 
     pub(super) fn record_grant(&mut self, done_at: Instant, outage: &LeaderOutage) {
         match outage.started_before(done_at) {
-            true => self.grants_after_kill += 1,
-            false => self.grants_before_kill += 1,
+            true => self.grants_after_leader_kill += 1,
+            false => self.grants_before_leader_kill += 1,
         }
     }
 
@@ -115,13 +115,13 @@ impl ClientStats {
 
     /// Marks the end of the arrival phase, in which new buyers arrive.
     pub(crate) fn end_arrival_phase(&mut self) {
-        self.arrivals_end = Some((self.attempts, Instant::now()));
+        self.arrivals_end = Some((self.attempt_count, Instant::now()));
     }
 
     /// Returns the number of reservation requests and the duration of the arrival phase. Later requests by
     /// returning buyers are excluded.
     pub(super) fn arrival_phase(&self) -> (u64, Duration) {
-        let (attempts, ended_at) = self.arrivals_end.unwrap_or((self.attempts, self.finished_at));
+        let (attempts, ended_at) = self.arrivals_end.unwrap_or((self.attempt_count, self.finished_at));
         (attempts, ended_at - self.started_at)
     }
 }

@@ -20,7 +20,7 @@ use crate::signals::ShutdownSignals;
 /// of 1,024 open files.
 const CONCURRENT_REQUESTS_MAX: usize = 500;
 /// How long to wait after the test for the payment provider to capture the remaining card payments.
-const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
+const CAPTURE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Load-tests a product on a running cluster and prints a report.
 ///
@@ -124,8 +124,8 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
 async fn warn_about_access_mode(api: &ApiClient, args: &Args) {
     let id = &args.product;
     let Ok(product) = id.parse::<engine::ProductId>() else { return };
-    let call = api.call(ApiRequest::get(format!("/v1/groups/{}/access", product.group())));
-    let Ok(Ok(reply)) = tokio::time::timeout(Duration::from_secs(2), call).await else { return };
+    let response_future = api.call(ApiRequest::get(format!("/v1/groups/{}/access", product.group())));
+    let Ok(Ok(reply)) = tokio::time::timeout(Duration::from_secs(2), response_future).await else { return };
     let access: serde_json::Value = reply.json().unwrap_or_default();
     let Some(mode @ ("queue" | "draw")) = access["mode"].as_str() else { return };
     if args.copy {
@@ -168,21 +168,21 @@ async fn run_load_test(
         workload = prepare_workload(args, product, api, &buyer_api) => workload?,
         () = signals.recv() => return Err(Error::Interrupted),
     };
-    let attempts = u64::from(args.rate) * args.duration;
-    let buyers = args.buyers.unwrap_or(attempts).min(attempts);
+    let attempt_count = u64::from(args.rate) * args.duration;
+    let buyer_count = args.buyers.unwrap_or(attempt_count).min(attempt_count);
     let schedule = ArrivalSchedule {
         attempts_per_sec: args.rate.into(),
-        attempts,
-        buyer_numbers: 0..buyers,
+        attempt_count,
+        buyer_numbers: 0..buyer_count,
         stop: CancellationToken::new(),
     };
     output::print_note(format_args!(
-        "{} units of {}, {} attempts per second for {} s by {buyers} buyers",
+        "{} units of {}, {} attempts per second for {} s by {buyer_count} buyers",
         workload.stock, workload.product, args.rate, args.duration
     ));
     let stats = run_load(&workload, &buyer_api, schedule, signals).await?;
     tokio::select! {
-        result = verify_and_report(args, &workload, api, &stats, buyers) => result,
+        result = verify_and_report(args, &workload, api, &stats, buyer_count) => result,
         () = signals.recv() => Err(Error::Interrupted),
     }
 }
@@ -232,7 +232,7 @@ async fn verify_and_report(
     workload: &Workload,
     api: &ApiClient,
     stats: &ClientStats,
-    buyers: u64,
+    buyer_count: u64,
 ) -> Result<(), Error> {
     let nodes = args
         .target
@@ -245,7 +245,7 @@ async fn verify_and_report(
         output::print_note(format_args!("unreachable node excluded from the audit: {failure}"));
     }
     let totals = sales_totals(workload, api).await?;
-    let conditions = RunConditions { buyers, ..RunConditions::default() };
+    let conditions = RunConditions { buyers: buyer_count, ..RunConditions::default() };
     let report = LoadReport::new(workload, conditions, stats, &LeaderOutage::default(), totals, verification);
     output::print_report(&report, args.target.json);
     match report.violations() {
@@ -281,7 +281,7 @@ async fn run_load(
     signals: &mut ShutdownSignals,
 ) -> Result<ClientStats, Error> {
     let (progress, outage) = (Arc::new(LoadProgress::default()), Arc::new(LeaderOutage::default()));
-    let (attempts, stop) = (schedule.attempts, schedule.stop.clone());
+    let (attempt_count, stop) = (schedule.attempt_count, schedule.stop.clone());
     let config = LoadConfig {
         workload: workload.clone(),
         nodes: buyer_api.endpoints().await?,
@@ -296,7 +296,7 @@ async fn run_load(
     };
     let stats = tokio::select! {
         stats = stats => stats?,
-        never = loadgen::show_progress(attempts, &progress, &outage) => match never {},
+        never = loadgen::show_progress(attempt_count, &progress, &outage) => match never {},
         () = interrupted => return Err(Error::HoldsAbandoned { hold_duration: workload.hold_duration }),
     };
     loadgen::warn_if_behind_schedule(&stats);
@@ -306,15 +306,15 @@ async fn run_load(
 /// Waits for pending captures, then totals this run's orders.
 async fn sales_totals(workload: &Workload, api: &ApiClient) -> Result<SalesTotals, Error> {
     let mut orders: Vec<Order> = Vec::new();
-    let pending = loadgen::retry_until_no_violations(SETTLE_TIMEOUT, async || {
+    let pending = loadgen::retry_until_no_violations(CAPTURE_TIMEOUT, async || {
         orders = loadgen::fetch_orders(api, &workload.product).await?;
         orders.retain(|order| workload.has_buyer(&order.buyer_id));
         let pending = orders.iter().filter(|order| order.capture == "pending");
         Ok(pending.map(|order| order.id.clone()).collect())
     });
-    let pending = pending.await?.len();
-    if pending > 0 {
-        output::print_note(format_args!("{pending} orders are still awaiting capture"));
+    let pending_count = pending.await?.len();
+    if pending_count > 0 {
+        output::print_note(format_args!("{pending_count} orders are still awaiting capture"));
     }
     let stock = loadgen::fetch_stock(api, &workload.product).await?;
     let count = |predicate: fn(&&Order) -> bool| orders.iter().filter(predicate).count() as u64;

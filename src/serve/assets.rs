@@ -9,7 +9,7 @@ macro_rules! embed {
     };
 }
 
-pub(super) fn embedded() -> Assets {
+pub(super) fn embedded_assets() -> Assets {
     Assets::new(embed!(
         "console.css",
         "console.js",

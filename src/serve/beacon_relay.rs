@@ -12,14 +12,14 @@ use reqwest::{Client, Proxy};
 use tokio::sync::OnceCell;
 
 use crate::config::Config;
-use crate::outbound;
+use crate::outbound_http;
 
 /// Maximum size of a relay's response. A valid response is about 250 bytes.
 const RESPONSE_BYTES_MAX: usize = 4 << 10;
 
 pub(super) fn build_beacon(config: &Config) -> Beacon {
     let (chain, proxy) = (&config.draw.chain, &config.outbound.proxy);
-    let relay = |url: &Uri| -> Arc<dyn BeaconRelay> {
+    let build_relay = |url: &Uri| -> Arc<dyn BeaconRelay> {
         Arc::new(HttpRelay {
             url: url.clone(),
             chain: chain.clone(),
@@ -27,7 +27,7 @@ pub(super) fn build_beacon(config: &Config) -> Beacon {
             client: OnceCell::new(),
         })
     };
-    Beacon { chain: chain.clone(), relays: config.draw.beacon_urls.iter().map(relay).collect() }
+    Beacon { chain: chain.clone(), relays: config.draw.beacon_urls.iter().map(build_relay).collect() }
 }
 
 struct HttpRelay {
@@ -43,9 +43,9 @@ impl HttpRelay {
         let client = self.client.get_or_try_init(|| self.build_client()).await?;
         let url = format!("{}{}", self.url.to_string().trim_end_matches('/'), self.chain.round_path(round));
         let request = client.get(url).header(ACCEPT, "application/json").header(USER_AGENT, "flashsale");
-        match outbound::send_with_response_limit(request, RESPONSE_BYTES_MAX).await? {
+        match outbound_http::send_with_response_limit(request, RESPONSE_BYTES_MAX).await? {
             (StatusCode::OK, body) => draw::SignedRound::from_json(&body)
-                .map(|beacon| beacon.signature)
+                .map(|signed_round| signed_round.signature)
                 .map_err(|error| error.to_string()),
             (status, _) => Err(format!("responded with {status}")),
         }
@@ -54,7 +54,8 @@ impl HttpRelay {
     /// Builds the client on a blocking thread, because loading the root certificates reads many files.
     async fn build_client(&self) -> Result<Client, String> {
         let (url, proxy) = (self.url.clone(), self.proxy.clone());
-        let client = tokio::task::spawn_blocking(move || outbound::client([&url], proxy.as_ref())).await;
+        let client =
+            tokio::task::spawn_blocking(move || outbound_http::external_client([&url], proxy.as_ref())).await;
         client.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
     }
 }

@@ -12,7 +12,7 @@ use tracing::warn;
 use uuid::Uuid;
 
 use crate::config::CaptchaConfig;
-use crate::outbound;
+use crate::outbound_http;
 
 /// Timeout for a verification, kept short because a buyer's request is waiting.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -73,10 +73,10 @@ impl CaptchaClient {
     pub(super) fn open(
         config: &CaptchaConfig,
         proxy: Option<&Proxy>,
-    ) -> Result<Arc<dyn CaptchaVerifier>, outbound::Error> {
+    ) -> Result<Arc<dyn CaptchaVerifier>, outbound_http::Error> {
         Ok(Arc::new(CaptchaClient {
             config: config.clone(),
-            client: outbound::client([&config.url], proxy)?,
+            client: outbound_http::external_client([&config.url], proxy)?,
             fault_log_limiter: LogLimiter::default(),
             mismatch_log_limiter: LogLimiter::default(),
         }))
@@ -97,7 +97,7 @@ impl CaptchaClient {
     /// Returns whether the token is valid, or an error if the service could not decide.
     async fn verify_token(&self, token: &str, idempotency_key: Uuid) -> Result<bool, String> {
         let request = self.build_request(token, idempotency_key).timeout(REQUEST_TIMEOUT);
-        let (status, body) = outbound::send_with_response_limit(request, RESPONSE_BYTES_MAX).await?;
+        let (status, body) = outbound_http::send_with_response_limit(request, RESPONSE_BYTES_MAX).await?;
         // Parse the body whatever the HTTP status is, because error codes can come with any status.
         let response: SiteVerifyResponse =
             serde_json::from_slice(&body).map_err(|_| format!("unexpected response with status {status}"))?;
@@ -163,13 +163,13 @@ mod tests {
     use super::*;
     use crate::config::Secret;
 
-    type Fields = HashMap<String, String>;
+    type StringMap = HashMap<String, String>;
 
     /// Responds like Turnstile, which accepts each token for only one idempotency key.
-    fn fake_siteverify(redeemed: &Mutex<Fields>, mut form: Fields) -> Value {
+    fn fake_siteverify(first_key_by_token: &Mutex<StringMap>, mut form: StringMap) -> Value {
         let [secret, token, key] = ["secret", "response", "idempotency_key"].map(|name| form.remove(name));
         let (Some(secret), Some(token), Some(key)) = (secret, token, key) else { return json!("incomplete") };
-        let mut redeemed = redeemed.lock().expect("lock is not poisoned");
+        let mut redeemed = first_key_by_token.lock().expect("lock is not poisoned");
         let first_key = redeemed.entry(token.clone()).or_insert_with(|| key.clone());
         json!({ "success": secret == "s3cret" && token.starts_with("good") && *first_key == key, "error-codes": [] })
     }
@@ -178,9 +178,12 @@ mod tests {
     async fn token_is_valid_only_for_retries_of_one_request() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let url = format!("http://{}/siteverify", listener.local_addr().expect("an address"));
-        let redeemed = Arc::<Mutex<Fields>>::default();
+        let first_key_by_token = Arc::<Mutex<StringMap>>::default();
         let handler = async move |body: String| {
-            Json(fake_siteverify(&redeemed, form_urlencoded::parse(body.as_bytes()).into_owned().collect()))
+            Json(fake_siteverify(
+                &first_key_by_token,
+                form_urlencoded::parse(body.as_bytes()).into_owned().collect(),
+            ))
         };
         let app = Router::new().route("/siteverify", post(handler));
         let server = tokio::spawn(axum::serve(listener, app).into_future());

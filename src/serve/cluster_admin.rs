@@ -15,7 +15,7 @@ use gateway::backend_api::{
 };
 use node::restore::BackupReadError;
 use node::{
-    BackupSnapshotError, ChangeError, CutSnapshotId, Node, ReplaceError, ReplaceStage, SnapshotDownload,
+    BackupSnapshotError, ChangeError, CutSnapshotId, Node, ReplaceError, ReplicaChangeStage, SnapshotDownload,
 };
 use tokio::sync::Semaphore;
 
@@ -80,7 +80,7 @@ impl ClusterAdmin for NodeClusterAdmin {
         })?;
         let shards = progress.shards.into_iter();
         let shards = shards
-            .map(|(shard, stage)| ShardReplacementStatus { id: shard.0, stage: map_stage(stage) })
+            .map(|(shard, stage)| ShardReplacementStatus { id: shard.0, stage: to_api_stage(stage) })
             .collect();
         Ok(ReplacementStatus {
             old: old_node,
@@ -103,12 +103,13 @@ impl ClusterAdmin for NodeClusterAdmin {
     /// Takes simultaneous snapshots of the shards that share a product's stock, and returns the snapshots'
     /// names. The caller must check that the snapshots agree on the stock transferred between the shards.
     async fn take_consistent_cut(&self) -> Result<ConsistentCut, SnapshotExportError> {
-        let captures = self.node.take_consistent_cut().await.map_err(|error| {
+        let snapshot_ids = self.node.take_consistent_cut().await.map_err(|error| {
             tracing::warn!(%error, "cannot take a cut across lanes");
             SnapshotExportError::Unavailable
         })?;
-        let shards =
-            captures.into_iter().map(|(shard, id)| CutShardSnapshot { id: shard.0, capture: id.to_string() });
+        let shards = snapshot_ids
+            .into_iter()
+            .map(|(shard, id)| CutShardSnapshot { id: shard.0, capture: id.to_string() });
         Ok(ConsistentCut { shards: shards.collect() })
     }
 
@@ -199,7 +200,7 @@ fn to_shard_snapshot(
     result: Result<SnapshotDownload, BackupSnapshotError>,
 ) -> Result<ShardSnapshot, SnapshotExportError> {
     match result {
-        Ok(SnapshotDownload { index: last_log_index, size_bytes, content }) => {
+        Ok(SnapshotDownload { last_log_index, size_bytes, content }) => {
             Ok(ShardSnapshot { last_log_index, size_bytes, content })
         }
         Err(BackupSnapshotError::UnknownShard) => Err(SnapshotExportError::ShardNotFound),
@@ -211,13 +212,15 @@ fn to_shard_snapshot(
     }
 }
 
-fn map_stage(stage: ReplaceStage) -> ReplacementStage {
+fn to_api_stage(stage: ReplicaChangeStage) -> ReplacementStage {
     match stage {
-        ReplaceStage::Done => ReplacementStage::Done,
-        ReplaceStage::Adding => ReplacementStage::Adding,
-        ReplaceStage::CatchingUp(behind) => ReplacementStage::CatchingUp { behind },
-        ReplaceStage::TransferringLeadership => ReplacementStage::HandingOver,
-        ReplaceStage::Swapping => ReplacementStage::Swapping,
-        ReplaceStage::Waiting(reason) | ReplaceStage::Refused(reason) => ReplacementStage::Waiting { reason },
+        ReplicaChangeStage::Done => ReplacementStage::Done,
+        ReplicaChangeStage::Adding => ReplacementStage::Adding,
+        ReplicaChangeStage::CatchingUp(behind) => ReplacementStage::CatchingUp { behind },
+        ReplicaChangeStage::TransferringLeadership => ReplacementStage::HandingOver,
+        ReplicaChangeStage::Swapping => ReplacementStage::Swapping,
+        ReplicaChangeStage::Waiting(reason) | ReplicaChangeStage::Refused(reason) => {
+            ReplacementStage::Waiting { reason }
+        }
     }
 }

@@ -10,15 +10,15 @@ use gateway::backend_api::{
     ClusterChange, ClusterChangeStatus, ClusterStatus, MemberRole, MemberStatus, MoveStage, NewNode,
     NodeRole, NodeStatus, ReplicaStatus, ShardMove, ShardStatus,
 };
-use node::{ChangeProgress, Node, ReplaceStage, ReplicaReport, Role};
+use node::{ChangeProgress, Node, ReplicaChangeStage, ReplicaReport, Role};
 use raft::members::Members;
 
 /// Maximum wait for the cluster layout, after which the status is built without it. Operators need the status
 /// most during an outage, when the layout may be unreadable.
 const LAYOUT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Returns the status as seen by `node`. `configured_http` has the HTTP address of each configured node.
-pub(super) async fn collect(node: &Node, configured_http: &BTreeMap<u64, String>) -> ClusterStatus {
+/// Returns the status as seen by `node`. `configured_http_addresses` has the HTTP address of each configured node.
+pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u64, String>) -> ClusterStatus {
     let config = node.config();
     let requests = (0..config.shard_count)
         .map(ShardId)
@@ -46,7 +46,7 @@ pub(super) async fn collect(node: &Node, configured_http: &BTreeMap<u64, String>
             .map_or((configured.role, configured.zone), |listed| (listed.role, listed.zone.clone()));
         let reported_http = topology.http_addresses.get(&id);
         let http = reported_http
-            .or_else(|| configured_http.get(&id))
+            .or_else(|| configured_http_addresses.get(&id))
             .or(layout_node.map(|listed| &listed.http_address));
         let configured_peer = config.members.get(&id);
         let is_overridden = !peer.is_empty() && configured_peer.is_some_and(|configured| *configured != peer);
@@ -103,12 +103,12 @@ pub(super) fn change_status(change: node::ClusterChange, progress: ChangeProgres
 fn move_status(shard_move: node::ShardMove) -> ShardMove {
     let node::ShardMove { shard, from, to, stage } = shard_move;
     let (stage, behind, reason) = match stage {
-        ReplaceStage::Done => (MoveStage::Done, None, None),
-        ReplaceStage::Adding => (MoveStage::Adding, None, None),
-        ReplaceStage::CatchingUp(behind) => (MoveStage::CatchingUp, behind, None),
-        ReplaceStage::TransferringLeadership => (MoveStage::HandingOver, None, None),
-        ReplaceStage::Swapping => (MoveStage::Swapping, None, None),
-        ReplaceStage::Waiting(reason) | ReplaceStage::Refused(reason) => {
+        ReplicaChangeStage::Done => (MoveStage::Done, None, None),
+        ReplicaChangeStage::Adding => (MoveStage::Adding, None, None),
+        ReplicaChangeStage::CatchingUp(behind) => (MoveStage::CatchingUp, behind, None),
+        ReplicaChangeStage::TransferringLeadership => (MoveStage::HandingOver, None, None),
+        ReplicaChangeStage::Swapping => (MoveStage::Swapping, None, None),
+        ReplicaChangeStage::Waiting(reason) | ReplicaChangeStage::Refused(reason) => {
             (MoveStage::Waiting, None, Some(reason))
         }
     };

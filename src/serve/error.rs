@@ -3,7 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 
-use crate::outbound;
+use crate::outbound_http;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
@@ -20,11 +20,11 @@ pub(crate) enum Error {
     #[error("cannot create the trace exporter: {0}")]
     TraceExporter(#[source] opentelemetry_otlp::ExporterBuildError),
     #[error("cannot create the payment provider client: {0}")]
-    PaymentProviderClient(#[source] outbound::Error),
+    PaymentProviderClient(#[source] outbound_http::Error),
     #[error("cannot create the `limits.verifier` client: {0}")]
-    CaptchaClient(#[source] outbound::Error),
+    CaptchaClient(#[source] outbound_http::Error),
     #[error("[[webhook]]: cannot create the HTTP client: {0}")]
-    WebhookClient(#[source] outbound::Error),
+    WebhookClient(#[source] outbound_http::Error),
     #[error("cannot start a runtime: {0}")]
     Runtime(#[source] io::Error),
     #[error(transparent)]

@@ -9,7 +9,7 @@ use gateway::{
 };
 use tokio::runtime::Handle;
 
-use super::{assets, jwt_keys, open_files};
+use super::{assets, jwt_keys, open_file_limit};
 use crate::config::{self, Config};
 
 /// Builds the gateway's configuration.
@@ -35,7 +35,7 @@ pub(super) fn build(
     GatewayConfig {
         cluster_name: config.cluster.name.clone(),
         buyer_auth,
-        tokens: tokens(config),
+        tokens: build_api_tokens(config),
         request_timeout: config.limits.request_timeout,
         in_flight_max: config.limits.in_flight,
         streams_max: config.limits.streams,
@@ -48,13 +48,13 @@ pub(super) fn build(
             OperatorListener::PublicListener
         },
         cors: config.cors.clone(),
-        assets: assets::embedded(),
+        assets: assets::embedded_assets(),
         sale_page: config.sale_page.clone(),
         connection_config: ConnectionConfig {
             tls,
             worker_runtimes,
-            connections_max: open_files::connection_limit(config.limits.connections),
-            drain_notice: config.limits.drain_notice,
+            connections_max: open_file_limit::connection_limit(config.limits.connections),
+            shutdown_accept_period: config.limits.drain_notice,
             header_read_timeout: config.limits.client_timeout,
             response_read_timeout: config.limits.client_timeout,
             idle_timeout: config.limits.idle_timeout,
@@ -64,7 +64,7 @@ pub(super) fn build(
     }
 }
 
-fn tokens(config: &Config) -> ApiTokens {
+fn build_api_tokens(config: &Config) -> ApiTokens {
     let roles = [
         (Role::Viewer, &config.auth.viewer),
         (Role::Service, &config.auth.service),

@@ -14,10 +14,10 @@ use crate::product_input::{
 /// Limits on an imported file. They are far below those of `flashsale product import`, because the preview
 /// runs on a node and shares its memory with a running sale.
 const IMPORT_LIMITS: SizeLimits =
-    SizeLimits { file_bytes: 16 << 20, expanded_bytes: 32 << 20, rows: 20_000, cells: 1_000_000 };
+    SizeLimits { file_bytes: 16 << 20, expanded_bytes: 32 << 20, row_count: 20_000, cell_count: 1_000_000 };
 /// A preview is refused if the cluster has more products than this, because planning copies every existing
 /// product.
-const PRODUCTS_MAX: usize = 50_000;
+const EXISTING_PRODUCTS_MAX: usize = 50_000;
 
 /// Text replacements, applied in order, that adapt the `catalog` crate's messages to the HTTP API. The
 /// original messages suggest command-line flags and commands.
@@ -56,17 +56,17 @@ impl ImportPlanner for CatalogPlanner {
         let catalog = Catalog::parse(file, parse_options(options)?, now()).map_err(reword_for_api)?;
         let products: Vec<_> = target
             .existing_products
-            .take(PRODUCTS_MAX + 1)
+            .take(EXISTING_PRODUCTS_MAX + 1)
             .map(|product| serde_json::from_value(product).expect("`catalog` reads the API's products"))
             .collect();
-        if products.len() > PRODUCTS_MAX {
+        if products.len() > EXISTING_PRODUCTS_MAX {
             return Err(format!(
-                "the cluster has more than {PRODUCTS_MAX} products; use `flashsale product import`"
+                "the cluster has more than {EXISTING_PRODUCTS_MAX} products; use `flashsale product import`"
             ));
         }
         Ok(to_preview(catalog.plan(ClusterState {
             products: &products,
-            shards: target.shard_count,
+            shard_count: target.shard_count,
             charge_limits: target.has_payment_provider.then_some(provider_charge_limits as fn(&str) -> _),
         })))
     }
@@ -76,7 +76,7 @@ fn parse_options(options: ImportOptions) -> Result<ParseOptions, String> {
     let timezone = parse_option("timezone", options.timezone, catalog::time::parse_zone)?;
     Ok(ParseOptions {
         currency: options.currency,
-        payment: options.payment,
+        payment_mode: options.payment,
         stock: options.stock,
         opens_at: parse_option("opens_at", options.opens_at, |text| parse_time(text, timezone.as_ref()))?,
         timezone,

@@ -14,12 +14,12 @@ use node::journal::JournalReadError;
 use node::shard::request::ShardOp;
 use node::{Node, changes};
 
-use super::lists::NodeLists;
+use super::lists::ListCache;
 
 /// Routes the gateway's commands and queries through this node.
 pub(super) struct NodeInventory {
     pub(super) node: Arc<Node>,
-    pub(super) lists: NodeLists,
+    pub(super) list_cache: ListCache,
 }
 
 impl Inventory for NodeInventory {
@@ -68,7 +68,7 @@ impl Inventory for NodeInventory {
         deadline: Instant,
     ) -> Result<Result<(), Refusal>, SubmitError> {
         let result = self.node.erase_buyer(buyer, deadline.into()).await;
-        self.lists.invalidate();
+        self.list_cache.invalidate();
         result
     }
 
@@ -134,7 +134,7 @@ impl Inventory for NodeInventory {
     async fn wait_for_event_sequence(&self, shard: ShardId, sequence: u64) -> Option<()> {
         self.node.require_event_sequence(shard, sequence);
         self.node.wait_for_event_sequence(shard, sequence).await?;
-        self.lists.invalidate();
+        self.list_cache.invalidate();
         Some(())
     }
 
@@ -164,7 +164,7 @@ impl Inventory for NodeInventory {
                 let newest = self.node.applied_event_sequence(shard).await;
                 // A client that skips to the newest event learns of earlier changes by listing reservations
                 // and orders. Those lists are cached, so invalidate them to include every skipped change.
-                self.lists.invalidate();
+                self.list_cache.invalidate();
                 return Ok(EventPage { after: newest.map_err(read_error)?, events: Vec::new() });
             }
         };

@@ -11,7 +11,7 @@ use reqwest::{Client, Proxy};
 use serde::Deserialize;
 
 use crate::config::{JwtKeyLocation, is_loopback_url, parse_key_url};
-use crate::outbound;
+use crate::outbound_http;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
@@ -55,9 +55,9 @@ impl JwtKeyFetcher {
         location: &JwtKeyLocation,
         issuers: &[String],
         proxy: Option<&Proxy>,
-    ) -> Result<JwtKeyFetcher, outbound::Error> {
+    ) -> Result<JwtKeyFetcher, outbound_http::Error> {
         let (JwtKeyLocation::KeysUrl(url) | JwtKeyLocation::DiscoveryUrl(url)) = location;
-        let client = outbound::discovery_client(url, proxy)?;
+        let client = outbound_http::discovery_client(url, proxy)?;
         Ok(JwtKeyFetcher { location: location.clone(), issuers: issuers.to_vec(), client, last_body: None })
     }
 
@@ -96,7 +96,7 @@ impl JwtKeyFetcher {
         let request = self.client.get(url.to_string()).timeout(REQUEST_TIMEOUT);
         // Firewalls in front of identity providers often reject requests without a user agent.
         let request = request.header(ACCEPT, "application/json").header(USER_AGENT, "flashsale");
-        match outbound::send_with_response_limit(request, RESPONSE_BYTES_MAX).await {
+        match outbound_http::send_with_response_limit(request, RESPONSE_BYTES_MAX).await {
             Ok((StatusCode::OK, body)) => Ok(body),
             Ok((status, _)) => Err(FetchError::Status { url: url.clone(), status }),
             Err(cause) => Err(FetchError::Request { url: url.clone(), cause }),
@@ -116,7 +116,7 @@ mod tests {
     const JWKS: &str = include_str!("../../gateway/src/identity/jwt/tests/keys/jwks.json");
 
     #[tokio::test]
-    async fn bad_responses_name_their_cause() {
+    async fn fetch_errors_name_their_cause() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let base = format!("http://{}", listener.local_addr().expect("an address"));
         let discovery = |issuer: &str, jwks_uri: String| {

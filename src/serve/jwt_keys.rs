@@ -12,7 +12,7 @@ use tracing::{info, warn};
 
 use super::jwt_fetcher::JwtKeyFetcher;
 use crate::config::{BuyerAuthConfig, Config, JwtConfig, JwtKeySource};
-use crate::outbound;
+use crate::outbound_http;
 
 /// Interval between reads of the key file. It is polled because not every file system supports change
 /// notifications.
@@ -46,7 +46,7 @@ enum WatchedSource {
 
 impl JwtKeyWatcher {
     /// Does not contact the identity provider, so that a node can start during an outage.
-    pub(super) fn new(config: &Config) -> Result<JwtKeyWatcher, outbound::Error> {
+    pub(super) fn new(config: &Config) -> Result<JwtKeyWatcher, outbound_http::Error> {
         let (mut source, mut secrets) = (None, KeySet::default());
         if let BuyerAuthConfig::Jwt(settings) = &config.auth.buyers {
             secrets = settings.secrets.clone();
@@ -146,27 +146,27 @@ mod tests {
 
     use super::*;
 
-    const OTHER_KEYS: &str =
+    const UNRELATED_JWKS: &str =
         r#"{"keys": [{"kty": "oct", "k": "YW5vdGhlci1zZWNyZXQtdGhhdC1pcy1sb25nLWVub3VnaA"}]}"#;
-    const KEYS: &str =
+    const MATCHING_JWKS: &str =
         r#"{"keys": [{"kty": "oct", "k": "YS1zZWNyZXQtb2YtbW9yZS10aGFuLTMyLWNoYXJhY3RlcnM"}]}"#;
-    /// Signed with the key in `KEYS`; expires in 2286.
+    /// Signed with the key in `MATCHING_JWKS`; expires in 2286.
     const TOKEN: &str = "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9.eyJzdWIiOiJhbGljZSIsImV4cCI6OTk5OTk5OTk5OX0.\
          304MJ2hbA0uKTzqjpD9XG37hKMtDlVzSewxCcuRlPpc";
 
     #[tokio::test]
-    async fn keys_reload_and_survive_invalid_file() {
+    async fn changed_key_file_is_loaded_unless_invalid() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("jwks.json");
         let write = |text: &str| std::fs::write(&path, text).expect("written");
-        write(OTHER_KEYS);
+        write(UNRELATED_JWKS);
         let (mut file, keys) = KeyFile::open(&path).expect("keys");
         let key_source = Some(JwtKeySource::File(file.clone(), keys));
         let settings = JwtConfig { policy: ClaimsPolicy::default(), secrets: KeySet::default(), key_source };
         let verifier = build_verifier(&settings);
         let is_valid = || verifier.verify(TOKEN.as_bytes(), UnixMillis(1_790_000_000_000)).is_ok();
         assert!(!is_valid());
-        write(KEYS);
+        write(MATCHING_JWKS);
         let stop = CancellationToken::new();
         let polling =
             poll_key_file(file.clone(), &settings.secrets, &verifier, Duration::from_millis(1), stop.clone());

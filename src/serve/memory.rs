@@ -91,7 +91,7 @@ fn cap_to_limit(requested: u64, limit: u64) -> u64 {
 
 /// Returns the `configured` limit on resident memory. If `configured` is 0, returns how much memory the
 /// process can use before it is killed or throttled, or `None` if the platform does not say.
-pub(super) fn limit(configured: u64) -> Option<u64> {
+pub(super) fn effective_limit(configured: u64) -> Option<u64> {
     let limit = if configured > 0 { Some(configured) } else { platform::current().memory_limit() };
     if limit.is_none() {
         warn!(

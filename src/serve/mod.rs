@@ -8,7 +8,6 @@ mod cluster_admin;
 mod cluster_status;
 mod error;
 mod events;
-mod fair_access;
 mod gateway_config;
 mod imports;
 mod inventory;
@@ -19,13 +18,14 @@ pub(crate) mod memory;
 mod memory_monitor;
 mod metrics;
 pub(crate) mod node_config;
-mod open_files;
+mod open_file_limit;
 mod payments;
 mod stats;
 #[cfg(test)]
 mod test_node;
 mod threads;
 mod trace_export;
+mod waiting_list_backend;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -39,7 +39,7 @@ pub(crate) use error::Error;
 use events::EventDeliveryTasks;
 use gateway::{Backend, Gateway};
 use jwt_keys::JwtKeyWatcher;
-use lists::NodeLists;
+use lists::ListCache;
 use memory_monitor::MemoryMonitor;
 use node::payments::{PaymentWorker, ProviderHandle};
 use node::shard::payment_admission::{AdmitAll, SharedPaymentAdmission};
@@ -56,7 +56,7 @@ use tracing::info;
 
 use crate::config::{self, Config, NodeSection as NodeSettings};
 use crate::tls::NodeCertificates;
-use crate::{outbound, signals};
+use crate::{outbound_http, signals};
 
 /// At shutdown, how often to check whether the task that lists reservations and orders has dropped its
 /// `Arc<Node>`.
@@ -96,7 +96,7 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     let mut stop = pin!(signals::shutdown_signal().map_err(Error::Signals)?);
     let certificates = NodeCertificates::open(config, id).map_err(config::Error::from)?;
     let listeners = Listeners::bind(settings, config.nodes.len() == 1).await?;
-    let memory_limit = memory::limit(config.limits.memory_bytes);
+    let memory_limit = memory::effective_limit(config.limits.memory_bytes);
     // Prefaulting touches memory in advance. Do it after binding the ports, so that a second process for the
     // same node fails before it takes memory from the running one. Do it before the node loads its stored
     // state, because loading uses that memory.
@@ -107,14 +107,15 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     let trace_exporter = TraceExporter::start(config, id).map_err(Error::TraceExporter)?;
     let proxy = config.outbound.proxy.as_ref();
     let provider = config.payment.as_ref().map(|payment| {
-        outbound::provider_transport(payment, proxy).map(|transport| ProviderHandle::new(transport, payment))
+        outbound_http::payment_provider_transport(payment, proxy)
+            .map(|transport| ProviderHandle::new(transport, payment))
     });
     let provider = provider.transpose().map_err(Error::PaymentProviderClient)?;
-    let verifier = config.limits.captcha.as_ref().map(|verifier| CaptchaClient::open(verifier, proxy));
-    let verifier = verifier.transpose().map_err(Error::CaptchaClient)?;
-    let key_watcher = JwtKeyWatcher::new(config).map_err(config::Error::JwtKeyClient)?;
+    let captcha_client = config.limits.captcha.as_ref().map(|verifier| CaptchaClient::open(verifier, proxy));
+    let captcha_client = captcha_client.transpose().map_err(Error::CaptchaClient)?;
+    let jwt_key_watcher = JwtKeyWatcher::new(config).map_err(config::Error::JwtKeyClient)?;
     let webhook_client = events::webhook_client(config)?;
-    let admission = provider
+    let payment_admission = provider
         .as_ref()
         .map_or_else(|| Arc::new(AdmitAll) as SharedPaymentAdmission, ProviderHandle::admission);
     let env = Env {
@@ -122,39 +123,51 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
         beacon: beacon_relay::build_beacon(config),
         ..Env::real()
     };
-    let node = Node::start_with_env(env, node_config::build(config, settings), listeners.peer, admission)
-        .await
-        .map_err(|cause| Error::Node { node: id, cause })?;
+    let node = Node::start_with_env(
+        env,
+        node_config::build_node_config(config, settings),
+        listeners.peer,
+        payment_admission,
+    )
+    .await
+    .map_err(|cause| Error::Node { node: id, cause })?;
     // Disable huge pages only after the state is loaded, because they avoid most page faults during loading.
     memory::disable_huge_pages();
     let node = Arc::new(node);
-    let (lists, list_worker) = NodeLists::start(&node);
+    let (list_cache, list_worker) = ListCache::start(&node);
     let is_draining = Arc::new(AtomicBool::new(false));
     let payment_worker = provider.map(|provider| Arc::new(PaymentWorker::start(provider, &node)));
     let mut registry = build_registry(&node, payment_worker.as_ref(), certificates.as_ref());
-    key_watcher.register_metrics(&mut registry);
+    jwt_key_watcher.register_metrics(&mut registry);
     let memory_monitor = MemoryMonitor::new(memory_limit, &mut registry);
     let webhook_runtime = workers.first().cloned().unwrap_or_else(Handle::current);
     let delivery_tasks =
         EventDeliveryTasks::start(config, &node, &mut registry, webhook_runtime, webhook_client);
     let (tls, has_admin_listener) =
         (certificates.as_ref().and_then(NodeCertificates::https_acceptor), settings.admin.is_some());
-    let gateway_settings = gateway_config::build(config, has_admin_listener, tls, workers, verifier);
-    let backend =
-        build_backend(config, &node, lists.clone(), &is_draining, payment_worker.as_ref(), &delivery_tasks);
+    let gateway_settings = gateway_config::build(config, has_admin_listener, tls, workers, captcha_client);
+    let backend = build_backend(
+        config,
+        &node,
+        list_cache.clone(),
+        &is_draining,
+        payment_worker.as_ref(),
+        &delivery_tasks,
+    );
     let gateway = Gateway::new(gateway_settings, backend, Arc::new(Mutex::new(registry)));
     stats::share_attempt_counters(&node, gateway.attempt_counters());
     let peer = settings.peer.as_ref().map(|peer| tracing::field::display(peer.listen));
     info!(node = id, http = %settings.http.listen, peer, "serving requests");
 
     let shutdown = CancellationToken::new();
-    let public = gateway::serve(listeners.http, gateway.public_app(), shutdown.clone().cancelled_owned());
-    let admin = async {
+    let public_server =
+        gateway::serve(listeners.http, gateway.public_app(), shutdown.clone().cancelled_owned());
+    let admin_server = async {
         if let Some(listener) = listeners.admin {
             gateway::serve(listener, gateway.admin_app(), shutdown.clone().cancelled_owned()).await;
         }
     };
-    let certificates = async {
+    let certificate_task = async {
         if let Some(certificates) = certificates {
             certificates.run(shutdown.clone()).await;
         }
@@ -170,12 +183,19 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
         shutdown.cancel();
         eviction
     };
-    let key_watcher = key_watcher.run(gateway.buyer_auth(), shutdown.clone());
+    let jwt_key_watcher = jwt_key_watcher.run(gateway.buyer_auth(), shutdown.clone());
     let memory_monitor = shutdown.run_until_cancelled(memory_monitor.run(&node));
-    let reads = shutdown.run_until_cancelled(Box::pin(node.serve_remote_reads(&lists)));
-    let (_drained, (), (), (), _, _, eviction) =
-        tokio::join!(public, admin, key_watcher, certificates, memory_monitor, reads, drain);
-    drop((gateway, lists));
+    let remote_read_server = shutdown.run_until_cancelled(Box::pin(node.serve_remote_reads(&list_cache)));
+    let (_drained, (), (), (), _, _, eviction) = tokio::join!(
+        public_server,
+        admin_server,
+        jwt_key_watcher,
+        certificate_task,
+        memory_monitor,
+        remote_read_server,
+        drain
+    );
+    drop((gateway, list_cache));
     delivery_tasks.shutdown().await;
     if let Some(payment_worker) = payment_worker {
         payment_worker.shutdown().await;
@@ -220,12 +240,12 @@ fn build_registry(
 }
 
 type NodeBackend =
-    Backend<inventory::NodeInventory, NodeLists, cluster_admin::NodeClusterAdmin, payments::NodePayments>;
+    Backend<inventory::NodeInventory, ListCache, cluster_admin::NodeClusterAdmin, payments::NodePayments>;
 
 fn build_backend(
     config: &Config,
     node: &Arc<Node>,
-    lists: NodeLists,
+    list_cache: ListCache,
     is_draining: &Arc<AtomicBool>,
     payment_worker: Option<&Arc<PaymentWorker>>,
     delivery_tasks: &EventDeliveryTasks,
@@ -240,8 +260,11 @@ fn build_backend(
         was_ready: AtomicBool::new(false),
     };
     Backend {
-        inventory: Arc::new(inventory::NodeInventory { node: Arc::clone(node), lists: lists.clone() }),
-        lists: Arc::new(lists),
+        inventory: Arc::new(inventory::NodeInventory {
+            node: Arc::clone(node),
+            list_cache: list_cache.clone(),
+        }),
+        lists: Arc::new(list_cache),
         cluster_admin: Arc::new(cluster_admin),
         payments: Arc::new(payments::NodePayments {
             node: Arc::clone(node),
@@ -249,7 +272,7 @@ fn build_backend(
         }),
         sinks: delivery_tasks.sink_admin(),
         imports: Arc::new(imports::CatalogPlanner),
-        waiting_lists: Arc::new(fair_access::NodeFairAccess::new(node)),
+        waiting_lists: Arc::new(waiting_list_backend::NodeWaitingListBackend::new(node)),
         statistics: Arc::new(stats::NodeStatistics::new(node)),
     }
 }

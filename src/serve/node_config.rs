@@ -4,14 +4,14 @@ use node::{Config as NodeConfig, RaftTiming};
 
 use crate::config::{Config, NodeSection};
 
-pub(crate) fn build(config: &Config, node: &NodeSection) -> NodeConfig {
+pub(crate) fn build_node_config(config: &Config, node: &NodeSection) -> NodeConfig {
     NodeConfig {
         cluster: config.cluster.name.clone(),
         node: node.id,
         http_address: node.http.advertise.clone(),
         members: config.peer_addresses(),
         attributes: config.nodes.iter().map(|node| (node.id, node.attributes.clone())).collect(),
-        replica_count: config.replicas(),
+        replica_count: config.replica_count(),
         shard_count: config.cluster.shards,
         data_dir: node.data_dir.clone(),
         timing: RaftTiming {

@@ -11,22 +11,22 @@ use node::{Config, Node, RaftTiming};
 use tokio::net::TcpListener;
 
 /// Starts the nodes of a single-shard cluster.
-pub(super) async fn start_cluster(size: u64, data: &Path) -> Vec<Arc<Node>> {
+pub(super) async fn start_cluster(node_count: u64, data_dir: &Path) -> Vec<Arc<Node>> {
     let (mut listeners, mut members) = (Vec::new(), BTreeMap::new());
-    for id in 1..=size {
+    for id in 1..=node_count {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         members.insert(id, listener.local_addr().expect("an address").to_string());
         listeners.push((id, listener));
     }
     let mut nodes = Vec::new();
     for (id, listener) in listeners {
-        let node = Node::start(config(id, &members, data), listener, Arc::new(AdmitAll)).await;
+        let node = Node::start(config(id, &members, data_dir), listener, Arc::new(AdmitAll)).await;
         nodes.push(Arc::new(node.expect("the node starts")));
     }
     nodes
 }
 
-fn config(id: u64, members: &BTreeMap<u64, String>, data: &Path) -> Config {
+fn config(id: u64, members: &BTreeMap<u64, String>, parent_dir: &Path) -> Config {
     let millis = Duration::from_millis;
     Config {
         cluster: "test".to_owned(),
@@ -34,9 +34,9 @@ fn config(id: u64, members: &BTreeMap<u64, String>, data: &Path) -> Config {
         http_address: String::new(),
         members: members.clone(),
         attributes: BTreeMap::new(),
-        replica_count: Config::default_replicas(members.len()),
+        replica_count: Config::default_replica_count(members.len()),
         shard_count: 1,
-        data_dir: data.join(id.to_string()),
+        data_dir: parent_dir.join(id.to_string()),
         timing: RaftTiming {
             heartbeat: millis(100),
             election_min: millis(1_000),

@@ -9,7 +9,7 @@ use opentelemetry_sdk::trace::SdkTracerProvider;
 use rustls::RootCertStore;
 
 use crate::config::Config;
-use crate::outbound;
+use crate::outbound_http;
 
 /// Timeout for flushing the remaining spans at shutdown.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -21,7 +21,7 @@ pub(super) struct TraceExporter(SdkTracerProvider);
 /// environment variables. It is built on another thread, because reqwest forbids that inside a runtime.
 fn http_client() -> reqwest::blocking::Client {
     let build = || {
-        reqwest::blocking::ClientBuilder::from(outbound::base_client_builder(outbound::tls_config(
+        reqwest::blocking::ClientBuilder::from(outbound_http::base_client_builder(outbound_http::tls_config(
             RootCertStore::empty(),
         )))
         .build()

@@ -20,7 +20,7 @@ const LINE_LENGTH: usize = 64;
 /// Reads the certificates in a file with blocking I/O. Fails if there are none.
 pub(crate) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
     let missing = || Error::MissingPemBlock { path: path.to_owned(), expected: "certificate" };
-    let text = read(path)?;
+    let text = read_pem_file(path)?;
     let parsed: Vec<_> =
         CertificateDer::pem_slice_iter(&text).collect::<Result<_, _>>().map_err(|_| missing())?;
     if parsed.is_empty() { Err(missing()) } else { Ok(parsed) }
@@ -29,10 +29,10 @@ pub(crate) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'stati
 /// Reads the first private key in a file with blocking I/O.
 pub(crate) fn read_private_key(path: &Path) -> Result<PrivateKeyDer<'static>, Error> {
     let missing = |_| Error::MissingPemBlock { path: path.to_owned(), expected: "private key" };
-    PrivateKeyDer::from_pem_slice(&read(path)?).map_err(missing)
+    PrivateKeyDer::from_pem_slice(&read_pem_file(path)?).map_err(missing)
 }
 
-pub(crate) fn encode(certificates: &[CertificateDer<'_>]) -> String {
+pub(crate) fn encode_certificates(certificates: &[CertificateDer<'_>]) -> String {
     let encode_one = |certificate: &CertificateDer<'_>| {
         let body = STANDARD.encode(certificate);
         let lines =
@@ -42,7 +42,7 @@ pub(crate) fn encode(certificates: &[CertificateDer<'_>]) -> String {
     certificates.iter().map(encode_one).collect()
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, Error> {
+fn read_pem_file(path: &Path) -> Result<Vec<u8>, Error> {
     let unreadable = |source| Error::Unreadable { path: path.to_owned(), source };
     let mut text = Vec::new();
     File::open(path)

@@ -25,7 +25,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A cluster of child processes, which are killed on drop.
 pub(crate) struct LocalCluster {
-    pub(crate) directory: ClusterDir,
+    pub(crate) cluster_dir: ClusterDir,
     pub(crate) ports: ClusterPorts,
     pub(crate) nodes: Vec<NodeProcess>,
     pub(crate) admin_token: Secret,
@@ -42,36 +42,42 @@ impl LocalCluster {
     /// Writes the configuration and secrets. Then starts a local source of randomness for lotteries (the
     /// beacon), the payment provider simulator and the nodes.
     pub(crate) async fn start(
-        directory: ClusterDir,
+        cluster_dir: ClusterDir,
         ports: ClusterPorts,
         provider_options: SimulatorOptions,
         options: &LocalClusterOptions,
     ) -> Result<LocalCluster, Error> {
-        let relay = beacon::start(&directory)?;
+        let relay = beacon::start_local_relay(&cluster_dir)?;
         let write_config = |has_sale_page| {
-            directory.write(
+            cluster_dir.write(
                 "cluster.toml",
-                &cluster_config::render(ports, &provider_options, &relay, options, has_sale_page),
+                &cluster_config::render_cluster_toml(
+                    ports,
+                    &provider_options,
+                    &relay,
+                    options,
+                    has_sale_page,
+                ),
             )
         };
         write_config(true)?;
         if options.webhook_url.is_some() {
-            cluster_config::ensure_webhook_key(&directory)?;
+            cluster_config::ensure_webhook_key(&cluster_dir)?;
         }
         let uses_tls = options.uses_tls;
-        let ca_path = uses_tls.then(|| cluster_config::issue_certificates(&directory)).transpose()?;
-        let provider = provider::start(&directory, ports, &provider_options, ca_path.clone()).await?;
-        let admin_token = directory.ensure_token("admin.token", env_var("FLASHSALE_ADMIN_TOKEN"))?;
-        directory.ensure_token("service.token", None)?;
-        let viewer_token = directory.ensure_token("viewer.token", None)?;
+        let ca_path = uses_tls.then(|| cluster_config::issue_certificates(&cluster_dir)).transpose()?;
+        let provider = provider::start(&cluster_dir, ports, &provider_options, ca_path.clone()).await?;
+        let admin_token = cluster_dir.ensure_token("admin.token", env_var("FLASHSALE_ADMIN_TOKEN"))?;
+        cluster_dir.ensure_token("service.token", None)?;
+        let viewer_token = cluster_dir.ensure_token("viewer.token", None)?;
         // Load the configuration here, so that an invalid environment override is reported once instead of in
         // every node's log.
-        let config = Config::load(&directory.config_path()).or_else(|shop_error| {
+        let config = Config::load(&cluster_dir.config_path()).or_else(|sale_page_error| {
             // Retry without the sale page, because an override such as `auth.buyers = "service"` can conflict
             // with it.
             write_config(false)?;
-            let config = Config::load(&directory.config_path()).map_err(Box::new)?;
-            output::print_note(format_args!("warning: the sale page is off: {shop_error}"));
+            let config = Config::load(&cluster_dir.config_path()).map_err(Box::new)?;
+            output::print_note(format_args!("warning: the sale page is off: {sale_page_error}"));
             Ok::<_, Error>(config)
         })?;
         let has_sale_page = config.sale_page.is_some();
@@ -82,10 +88,10 @@ impl LocalCluster {
             tracing::warn!(%error, "cannot set the scheduling policy; nodes will preempt each other and use more CPU time");
         }
         let nodes = (1..=ports.node_count)
-            .map(|id| NodeProcess::start(&directory, id, ports.http_address(id), uses_tls));
+            .map(|id| NodeProcess::start(&cluster_dir, id, ports.http_address(id), uses_tls));
         let nodes = nodes.collect::<Result<_, _>>()?;
         Ok(LocalCluster {
-            directory,
+            cluster_dir,
             ports,
             nodes,
             admin_token,
@@ -100,7 +106,7 @@ impl LocalCluster {
     /// Restarts a node that has exited.
     pub(crate) fn restart(&mut self, id: u64) -> Result<(), Error> {
         let node =
-            NodeProcess::start(&self.directory, id, self.ports.http_address(id), self.ca_path.is_some())?;
+            NodeProcess::start(&self.cluster_dir, id, self.ports.http_address(id), self.ca_path.is_some())?;
         match self.nodes.iter_mut().find(|old| old.id == id) {
             Some(old) => *old = node,
             None => self.nodes.push(node),
@@ -125,9 +131,10 @@ impl LocalCluster {
 
     /// Waits until every node responds and every shard has a leader. Fails if a node exits first.
     pub(crate) async fn wait_ready(&mut self) -> Result<(), Error> {
-        let apis = self.nodes.iter().map(|node| self.api_client_for(node)).collect::<Result<Vec<_>, _>>()?;
+        let api_clients =
+            self.nodes.iter().map(|node| self.api_client_for(node)).collect::<Result<Vec<_>, _>>()?;
         tokio::select! {
-            ready = poll_until_ready(&apis) => ready,
+            ready = poll_until_ready(&api_clients) => ready,
             (node, status) = self.next_exit() => {
                 let last_error = self.node(node).map(|node| node.last_error()).unwrap_or_default();
                 Err(Error::NodeExited { node, status, last_error })
@@ -150,11 +157,11 @@ impl LocalCluster {
     /// Stops the nodes with SIGTERM, then stops the payment provider simulator. Kills the nodes that do not
     /// stop within `STOP_TIMEOUT`, and returns their ids.
     pub(crate) async fn stop(mut self) -> Vec<u64> {
-        self.nodes.iter().for_each(|node| node.signal(Signal::TERM));
+        self.nodes.iter().for_each(|node| node.send_signal(Signal::TERM));
         let mut killed = Vec::new();
         for node in &mut self.nodes {
             if timeout(STOP_TIMEOUT, node.wait()).await.is_err() {
-                node.signal(Signal::KILL);
+                node.send_signal(Signal::KILL);
                 killed.push(node.id);
                 // SIGKILL cannot be ignored, so this needs no timeout.
                 let _ = node.wait().await;
@@ -166,10 +173,10 @@ impl LocalCluster {
     }
 }
 
-async fn poll_until_ready(apis: &[ApiClient]) -> Result<(), Error> {
+async fn poll_until_ready(api_clients: &[ApiClient]) -> Result<(), Error> {
     let start = Instant::now();
     loop {
-        let Some(reason) = not_ready_reason(apis).await else { return Ok(()) };
+        let Some(reason) = not_ready_reason(api_clients).await else { return Ok(()) };
         if start.elapsed() > READY_TIMEOUT {
             return Err(Error::NotReady { seconds: READY_TIMEOUT.as_secs(), reason });
         }
@@ -178,8 +185,8 @@ async fn poll_until_ready(apis: &[ApiClient]) -> Result<(), Error> {
 }
 
 /// Returns the reason why the cluster is not ready, or `None` if it is.
-async fn not_ready_reason(apis: &[ApiClient]) -> Option<String> {
-    for api in apis {
+async fn not_ready_reason(api_clients: &[ApiClient]) -> Option<String> {
+    for api in api_clients {
         if let Err(error) = api.call(ApiRequest::get("/readyz")).await {
             return Some(error.to_string());
         }

@@ -9,7 +9,7 @@ use draw::LocalRelay;
 use http::Uri;
 use uuid::Uuid;
 
-use super::directory::{CERTIFICATES_DIR, WEBHOOK_KEY_FILE};
+use super::cluster_dir::{CERTIFICATES_DIR, WEBHOOK_KEY_FILE};
 use super::{ClusterDir, ClusterPorts, Error, SimulatorOptions, beacon, provider};
 use crate::certs::{self, IssueMode, IssueRequest};
 use crate::config::Topology;
@@ -39,16 +39,16 @@ pub(crate) struct LocalClusterOptions {
 }
 
 /// Returns the contents of `cluster.toml`.
-pub(super) fn render(
+pub(super) fn render_cluster_toml(
     ports: ClusterPorts,
     provider_options: &SimulatorOptions,
-    relay: &LocalRelay,
+    beacon_relay: &LocalRelay,
     options: &LocalClusterOptions,
     has_sale_page: bool,
 ) -> String {
     let limits = if options.applies_limits { "" } else { RELAXED_LIMITS };
-    let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    let threads = (processors as u64 / ports.node_count).max(1);
+    let processor_count = std::thread::available_parallelism().map_or(1, usize::from);
+    let threads_per_node = (processor_count as u64 / ports.node_count).max(1);
     let tls = if options.uses_tls {
         format!("\n[tls]\ndirectory = \"{CERTIFICATES_DIR}\"\n")
     } else {
@@ -65,8 +65,8 @@ pub(super) fn render(
          [auth.tokens]\nviewer = [\"file:viewer.token\"]\nservice = [\"file:service.token\"]\n\
          admin = [\"file:admin.token\"]\n\n\
          [shop]\nenabled = {has_sale_page}\n\n\
-         [limits]\n# The nodes share one machine.\nthreads = {threads}\n{limits}{tls}{}{}{webhook}{nodes}",
-        beacon::config_section(relay),
+         [limits]\n# The nodes share one machine.\nthreads = {threads_per_node}\n{limits}{tls}{}{}{webhook}{nodes}",
+        beacon::config_section(beacon_relay),
         provider::config_section(ports, provider_options)
     )
 }

@@ -3,7 +3,7 @@
 mod beacon;
 mod cluster;
 mod cluster_config;
-mod directory;
+mod cluster_dir;
 mod error;
 mod node;
 mod ports;
@@ -12,7 +12,7 @@ mod supervisor;
 
 pub(crate) use cluster::LocalCluster;
 pub(crate) use cluster_config::LocalClusterOptions;
-pub(crate) use directory::{ClusterDir, DEFAULT_NODE_COUNT};
+pub(crate) use cluster_dir::{ClusterDir, DEFAULT_NODE_COUNT};
 pub(crate) use error::Error;
 pub(crate) use ports::ClusterPorts;
 pub(crate) use provider::SimulatorOptions;

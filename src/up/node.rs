@@ -14,7 +14,7 @@ use super::{ClusterDir, Error};
 #[derive(Debug)]
 pub(crate) struct NodeProcess {
     pub(crate) id: u64,
-    pub(crate) http: SocketAddr,
+    pub(crate) http_address: SocketAddr,
     pub(crate) log_path: PathBuf,
     uses_tls: bool,
     child: Child,
@@ -27,7 +27,7 @@ impl NodeProcess {
     pub(crate) fn start(
         directory: &ClusterDir,
         id: u64,
-        http: SocketAddr,
+        http_address: SocketAddr,
         uses_tls: bool,
     ) -> Result<NodeProcess, Error> {
         let spawn_error = |source| Error::Spawn { node: id, source };
@@ -49,7 +49,7 @@ impl NodeProcess {
             .spawn()
             .map_err(spawn_error)?;
         let stdin = child.stdin.take();
-        Ok(NodeProcess { id, http, log_path, uses_tls, child, _stdin: stdin })
+        Ok(NodeProcess { id, http_address, log_path, uses_tls, child, _stdin: stdin })
     }
 
     /// Returns the process id, or `None` once the process has been reaped.
@@ -59,7 +59,7 @@ impl NodeProcess {
 
     pub(crate) fn url(&self) -> String {
         let scheme = if self.uses_tls { "https" } else { "http" };
-        format!("{scheme}://{}", self.http)
+        format!("{scheme}://{}", self.http_address)
     }
 
     pub(crate) async fn wait(&mut self) -> std::io::Result<ExitStatus> {
@@ -74,7 +74,7 @@ impl NodeProcess {
         message.map_or_else(|| format!("see {}", self.log_path.display()), str::to_owned)
     }
 
-    pub(crate) fn signal(&self, signal: Signal) {
+    pub(crate) fn send_signal(&self, signal: Signal) {
         let pid = self.child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
         // The process may have exited already.
         let _ = pid.map(|pid| kill_process(pid, signal));

@@ -52,7 +52,7 @@ pub(super) async fn start(
         let url = format!("{scheme}://{}/v1/webhooks/stripe", ports.http_address(node));
         let secret =
             running.set_webhook_endpoint(account, url).expect("the account belongs to this simulator");
-        directory.write(&secret_file(number), &format!("{secret}\n"))?;
+        directory.write(&webhook_secret_file_name(number), &format!("{secret}\n"))?;
     }
     Ok(running)
 }
@@ -66,7 +66,8 @@ pub(super) fn config_section(ports: ClusterPorts, provider_options: &SimulatorOp
         format!("\n[payment]\nbase_url = \"http://{}\"\nevent_poll = \"5s\"\n", ports.provider_address());
     for number in 1..=ACCOUNT_COUNT {
         let account = Account::numbered(number);
-        let (secret, publishable, file) = (account.secret_key, account.publishable_key, secret_file(number));
+        let (secret, publishable, file) =
+            (account.secret_key, account.publishable_key, webhook_secret_file_name(number));
         text += &format!(
             "\n[[payment.account]]\nname = \"account-{number}\"\nsecret_key = \"{secret}\"\n\
              publishable_key = \"{publishable}\"\nwebhook_secrets = [\"file:{file}\"]\n\
@@ -77,7 +78,7 @@ pub(super) fn config_section(ports: ClusterPorts, provider_options: &SimulatorOp
 }
 
 /// Returns the name of the file that holds an account's webhook signing secret.
-fn secret_file(account: u16) -> String {
+fn webhook_secret_file_name(account: u16) -> String {
     format!("webhook-{account}.secret")
 }
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use http::Uri;
 use serde_json::json;
 
-use super::directory::{NODES_MAX, default_replicas};
+use super::cluster_dir::{NODE_COUNT_MAX, default_replica_count};
 use super::node::NodeProcess;
 use super::{ClusterDir, ClusterPorts, Error, LocalCluster, LocalClusterOptions, SimulatorOptions};
 use crate::client::{self, ApiRequest};
@@ -36,10 +36,10 @@ const SAMPLE_PRODUCT_ID: &str = "sample";
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Number of nodes, from 1 (no failover) to 32 [default: as many as DIR has, or 3].
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=NODES_MAX))]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=NODE_COUNT_MAX))]
     nodes: Option<u64>,
     /// Replicas of each shard: 1, 3, 5 or 7 [default: N if it is one of these, otherwise 3].
-    #[arg(long, value_name = "R", value_parser = parse_replicas)]
+    #[arg(long, value_name = "R", value_parser = parse_replica_count)]
     replicas: Option<u16>,
     /// The directory for the cluster's configuration, data and logs.
     #[arg(long, value_name = "DIR", default_value = "flashsale-local")]
@@ -67,7 +67,7 @@ pub(crate) struct Args {
     json: bool,
 }
 
-fn parse_replicas(text: &str) -> Result<u16, &'static str> {
+fn parse_replica_count(text: &str) -> Result<u16, &'static str> {
     let count = text.parse().ok().filter(|count| node::Config::REPLICA_COUNTS.contains(count));
     count.ok_or("a shard has 1, 3, 5 or 7 replicas")
 }
@@ -76,7 +76,7 @@ fn parse_replicas(text: &str) -> Result<u16, &'static str> {
 pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     let mut signals = ShutdownSignals::install()?;
     let directory = ClusterDir::open(&args.data, args.fresh)?;
-    let (node_count, replicas) = directory.resolve_cluster_size(args.nodes, args.replicas)?;
+    let (node_count, replica_count) = directory.resolve_cluster_size(args.nodes, args.replicas)?;
     let ports = ClusterPorts::starting_at(args.http_port, node_count)?;
     if ports.node_count == 1 {
         output::print_note(format_args!("warning: {NO_FAILOVER_WARNING}"));
@@ -84,12 +84,12 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     let options = LocalClusterOptions {
         applies_limits: args.limits,
         uses_tls: args.tls,
-        replicas: (replicas != default_replicas(node_count)).then_some(replicas),
+        replicas: (replica_count != default_replica_count(node_count)).then_some(replica_count),
         webhook_url: args.webhook.clone(),
     };
     let mut cluster = LocalCluster::start(directory, ports, SimulatorOptions::default(), &options).await?;
     let result = tokio::select! {
-        result = supervise(&mut cluster, replicas, args.json) => result,
+        result = supervise(&mut cluster, replica_count, args.json) => result,
         () = signals.recv() => Ok(()),
     };
     stop(cluster, &mut signals).await;
@@ -97,13 +97,13 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
 }
 
 /// Waits until the cluster is ready, then reports nodes that exit until none is left.
-async fn supervise(cluster: &mut LocalCluster, replicas: u16, as_json: bool) -> Result<(), Error> {
+async fn supervise(cluster: &mut LocalCluster, replica_count: u16, as_json: bool) -> Result<(), Error> {
     cluster.wait_ready().await?;
     create_sample_product(cluster).await?;
     print_ready(cluster, as_json);
     while !cluster.nodes.is_empty() {
         let (node, status) = cluster.next_exit().await;
-        remove_exited_node(cluster, replicas, node, &status);
+        remove_exited_node(cluster, replica_count, node, &status);
     }
     Err(Error::AllNodesExited)
 }
@@ -134,19 +134,19 @@ fn sample_curl(cluster: &LocalCluster) -> String {
 /// Prints what the user needs to try the cluster: node addresses, token paths, a curl command and links. The
 /// text output ends with the line `ready`.
 fn print_ready(cluster: &LocalCluster, as_json: bool) {
-    let (token_path, curl) = (cluster.directory.file_path("admin.token"), sample_curl(cluster));
-    let chain_path = cluster.directory.beacon_chain_path();
-    let viewer_token_path = cluster.directory.file_path("viewer.token");
+    let (token_path, curl) = (cluster.cluster_dir.file_path("admin.token"), sample_curl(cluster));
+    let beacon_chain_path = cluster.cluster_dir.beacon_chain_path();
+    let viewer_token_path = cluster.cluster_dir.file_path("viewer.token");
     let url = cluster.nodes.first().map(NodeProcess::url).unwrap_or_default();
     let console_url = format!("{url}/console");
-    let shop_url = cluster.has_sale_page.then(|| format!("{url}/shop/{SAMPLE_PRODUCT_ID}"));
+    let sale_page_url = cluster.has_sale_page.then(|| format!("{url}/shop/{SAMPLE_PRODUCT_ID}"));
     if as_json {
-        let node = |node: &NodeProcess| json!({"id": node.id, "http": node.url(), "pid": node.pid(), "log": node.log_path});
-        let nodes: Vec<_> = cluster.nodes.iter().map(node).collect();
+        let node_json = |node: &NodeProcess| json!({"id": node.id, "http": node.url(), "pid": node.pid(), "log": node.log_path});
+        let nodes: Vec<_> = cluster.nodes.iter().map(node_json).collect();
         return output::print_json(&json!({
             "nodes": nodes, "product": SAMPLE_PRODUCT_ID, "curl": curl, "admin_token": token_path, "ca": cluster.ca_path,
-            "beacon_chain": chain_path, "viewer_token": viewer_token_path, "console_url": console_url,
-            "shop_url": shop_url, "ready": true,
+            "beacon_chain": beacon_chain_path, "viewer_token": viewer_token_path, "console_url": console_url,
+            "shop_url": sale_page_url, "ready": true,
         }));
     }
     for node in &cluster.nodes {
@@ -167,11 +167,11 @@ fn print_ready(cluster: &LocalCluster, as_json: bool) {
     }
     output::print_line(format_args!(
         "draws use a local beacon; verify them with --chain {}",
-        chain_path.display()
+        beacon_chain_path.display()
     ));
     output::print_line(format_args!("product `{SAMPLE_PRODUCT_ID}`, 100 units; reserve one:\n  {curl}"));
-    if let Some(shop_url) = shop_url {
-        output::print_line(format_args!("sale page  {shop_url}"));
+    if let Some(sale_page_url) = sale_page_url {
+        output::print_line(format_args!("sale page  {sale_page_url}"));
     }
     output::print_line(format_args!(
         "console    {console_url}  (sign in with the admin token, or read-only with the one in {})",
@@ -181,26 +181,26 @@ fn print_ready(cluster: &LocalCluster, as_json: bool) {
 }
 
 /// Removes a node that has exited from the cluster, and prints how to restart it.
-fn remove_exited_node(cluster: &mut LocalCluster, replicas: u16, node: u64, status: &str) {
+fn remove_exited_node(cluster: &mut LocalCluster, replica_count: u16, node: u64, status: &str) {
     let program = std::env::current_exe().unwrap_or_else(|_| env!("CARGO_PKG_NAME").into());
-    let config = cluster.directory.config_path();
+    let config = cluster.cluster_dir.config_path();
     let last_error = cluster.node(node).map(|node| node.last_error()).unwrap_or_default();
     cluster.nodes.retain(|other| other.id != node);
     output::print_note(format_args!(
         "node {node} exited ({status}), {}: {last_error}\nto restart it (you must then stop it yourself):\n  \
          {} serve --config {} --node {node}",
-        describe_availability(cluster.nodes.len() as u64, cluster.ports.node_count, replicas.into()),
+        describe_availability(cluster.nodes.len() as u64, cluster.ports.node_count, replica_count.into()),
         program.display(),
         config.display()
     ));
 }
 
-/// Describes the cluster's availability with `running` of `size` nodes.
-fn describe_availability(running: u64, size: u64, replicas: u64) -> &'static str {
-    match running {
+/// Describes the cluster's availability with `running_count` of `node_count` nodes.
+fn describe_availability(running_count: u64, node_count: u64, replica_count: u64) -> &'static str {
+    match running_count {
         0 => "and none is left running",
-        _ if (size - running) * 2 < replicas => "the others keep serving",
-        _ if replicas < size => "and some shards may have no quorum until more nodes run",
+        _ if (node_count - running_count) * 2 < replica_count => "the others keep serving",
+        _ if replica_count < node_count => "and some shards may have no quorum until more nodes run",
         _ => "and there is no quorum, so requests are refused until more nodes run",
     }
 }

@@ -67,9 +67,9 @@ impl BucketLayout {
 /// A histogram with fixed buckets. Clones share the same counters. Each recording call costs two relaxed
 /// atomic additions.
 #[derive(Clone)]
-pub struct Histogram(Arc<Inner>);
+pub struct Histogram(Arc<HistogramCounters>);
 
-struct Inner {
+struct HistogramCounters {
     layout: BucketLayout,
     counts: Box<[AtomicU64]>,
     sum: AtomicU64,
@@ -78,7 +78,7 @@ struct Inner {
 impl Histogram {
     pub fn new(layout: BucketLayout) -> Histogram {
         let counts = (0..layout.bucket_count()).map(|_| AtomicU64::new(0)).collect();
-        Histogram(Arc::new(Inner { layout, counts, sum: AtomicU64::new(0) }))
+        Histogram(Arc::new(HistogramCounters { layout, counts, sum: AtomicU64::new(0) }))
     }
 
     pub fn record(&self, value: u64) {
@@ -86,7 +86,7 @@ impl Histogram {
     }
 
     pub fn record_many(&self, value: u64, times: usize) {
-        let Inner { layout, counts, sum } = &*self.0;
+        let HistogramCounters { layout, counts, sum } = &*self.0;
         let times = times as u64;
         counts[layout.bucket_index(value)].fetch_add(times, Ordering::Relaxed);
         sum.fetch_add(value.saturating_mul(times), Ordering::Relaxed);
@@ -94,11 +94,11 @@ impl Histogram {
 
     /// Records a duration in microseconds.
     pub fn record_duration(&self, duration: Duration) {
-        self.record(micros(duration));
+        self.record(saturating_micros(duration));
     }
 
     pub fn record_durations(&self, duration: Duration, times: usize) {
-        self.record_many(micros(duration), times);
+        self.record_many(saturating_micros(duration), times);
     }
 
     pub fn count(&self) -> u64 {
@@ -112,13 +112,13 @@ impl Histogram {
 
     /// Returns the current counts. Under concurrent updates, the buckets and the sum may disagree.
     pub fn snapshot(&self) -> HistogramSnapshot {
-        let Inner { layout, counts, sum } = &*self.0;
+        let HistogramCounters { layout, counts, sum } = &*self.0;
         let counts = counts.iter().map(|count| count.load(Ordering::Relaxed)).collect();
         HistogramSnapshot { layout: *layout, counts, sum: sum.load(Ordering::Relaxed) }
     }
 }
 
-fn micros(duration: Duration) -> u64 {
+fn saturating_micros(duration: Duration) -> u64 {
     u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }
 

@@ -15,7 +15,7 @@ use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 /// The `tracing` target of sampled spans. The subscriber must pass spans with this target to a
 /// `tracing-opentelemetry` layer.
-pub const TARGET: &str = "telemetry::traces";
+pub const SPAN_TARGET: &str = "telemetry::traces";
 
 /// One in this many requests is traced. 0 disables tracing.
 static SAMPLE_INTERVAL: AtomicU64 = AtomicU64::new(0);
@@ -84,8 +84,7 @@ impl Span {
     }
 
     fn start(remote_parent: Option<TraceParent>, name: &'static str, kind: &'static str) -> Span {
-        let span =
-            tracing::info_span!(target: TARGET, parent: None, "sampled", otel.name = name, otel.kind = kind);
+        let span = tracing::info_span!(target: SPAN_TARGET, parent: None, "sampled", otel.name = name, otel.kind = kind);
         if let Some(parent) = remote_parent {
             // Ignore the error, which occurs only if no layer exports the span.
             let _ = span.set_parent(Context::new().with_remote_span_context(parent.span_context()));

@@ -21,7 +21,7 @@ use serde_json::json;
 const STOCK: u64 = 1_000_000;
 /// Ids of the nodes that can be added. Ids are never reused, so a long run starts a new cluster when it has
 /// used them all.
-const SPARE_NODES: &[u64] = &[4, 5, 6, 7, 8, 9, 10, 11, 12];
+const SPARE_NODE_IDS: &[u64] = &[4, 5, 6, 7, 8, 9, 10, 11, 12];
 const NODES_MIN: usize = 3;
 const NODES_MAX: usize = 6;
 const CONCURRENT_CUSTOMERS: usize = 4;
@@ -33,11 +33,11 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn purchases_survive_growing_and_shrinking_under_kills() {
-    let changes = env_number("FLASHSALE_CHANGES").unwrap_or(by_test_run_length(2, 8));
+    let changes_wanted = env_number("FLASHSALE_CHANGES").unwrap_or(by_test_run_length(2, 8));
     let mut changes_done = 0;
-    while changes_done < changes {
-        changes_done += run_membership_changes(changes_done, changes - changes_done).await;
-        eprintln!("{changes_done} of {changes} changes");
+    while changes_done < changes_wanted {
+        changes_done += run_membership_changes(changes_done, changes_wanted - changes_done).await;
+        eprintln!("{changes_done} of {changes_wanted} changes");
     }
 }
 
@@ -45,15 +45,15 @@ async fn purchases_survive_growing_and_shrinking_under_kills() {
 /// Returns the number of changes made.
 async fn run_membership_changes(rng_stream: u64, changes_max: u64) -> u64 {
     let settings = ClusterSettings {
-        spare_nodes: SPARE_NODES,
+        spare_nodes: SPARE_NODE_IDS,
         has_provider: true,
         machine_share: MachineShare::Half,
         ..ClusterSettings::with_small_log()
     };
     let CardPaymentFixture { mut cluster, provider, checkout, sampler } =
         CardPaymentFixture::start_with(settings, STOCK, |_| String::new()).await;
-    let mut products = vec![cluster::PRODUCT.to_owned()];
-    for shard in (0..cluster.shard_count()).filter(|&shard| shard != cluster.shard_of(cluster::PRODUCT)) {
+    let mut products = vec![cluster::PRODUCT_ID.to_owned()];
+    for shard in (0..cluster.shard_count()).filter(|&shard| shard != cluster.shard_of(cluster::PRODUCT_ID)) {
         let product = Product::on_shard(shard, "boot", STOCK).with_provider_payment();
         cluster.api.put_product(&product).await;
         products.push(product.id);
@@ -63,24 +63,24 @@ async fn run_membership_changes(rng_stream: u64, changes_max: u64) -> u64 {
     let customer_count = Arc::new(AtomicUsize::new(0));
     let purchases = start_purchases(checkout, products.clone(), Arc::clone(&customer_count));
 
-    let (mut spare_nodes, mut changes) = (SPARE_NODES, 0);
-    while changes < changes_max && !spare_nodes.is_empty() {
-        let goal = customer_count.load(Relaxed) + 2 * CONCURRENT_CUSTOMERS;
+    let (mut spare_nodes, mut change_count) = (SPARE_NODE_IDS, 0);
+    while change_count < changes_max && !spare_nodes.is_empty() {
+        let target_customer_count = customer_count.load(Relaxed) + 2 * CONCURRENT_CUSTOMERS;
         wait_until("purchases continue", TIMEOUT, || {
-            std::future::ready(customer_count.load(Relaxed) >= goal)
+            std::future::ready(customer_count.load(Relaxed) >= target_customer_count)
         })
         .await;
-        let size = cluster.api.client.members().len();
+        let member_count = cluster.api.client.members().len();
         // Growing and shrinking mostly alternate, so that even a run with only two changes does both.
-        if size == NODES_MIN || (size < NODES_MAX && changes % 2 == 0) {
-            let count = rng.pick(&[1, 2]).min(NODES_MAX - size).min(spare_nodes.len());
+        if member_count == NODES_MIN || (member_count < NODES_MAX && change_count % 2 == 0) {
+            let count = rng.pick(&[1, 2]).min(NODES_MAX - member_count).min(spare_nodes.len());
             let added;
             (added, spare_nodes) = spare_nodes.split_at(count);
             grow(&mut cluster, &mut probe, &mut rng, added).await;
         } else {
             shrink(&mut cluster, &mut probe, &mut rng).await;
         }
-        changes += 1;
+        change_count += 1;
     }
 
     let records = purchases.stop().await;
@@ -90,7 +90,7 @@ async fn run_membership_changes(rng_stream: u64, changes_max: u64) -> u64 {
     let products: Vec<&str> = products.iter().map(String::as_str).collect();
     check_settled_payments(&cluster, &provider, &products, &records).await;
     check_order_events(&cluster, &records).await;
-    changes
+    change_count
 }
 
 /// Starts a task that buys `products` in turn, and increments `customer_count` for each purchase.
@@ -116,7 +116,7 @@ fn start_purchases(
 }
 
 async fn grow(cluster: &mut Cluster, probe: &mut AvailabilityProbe, rng: &mut TestRng, added: &[u64]) {
-    cluster.start_joining(added, NodeRole::Storage).await;
+    cluster.start_joining_nodes(added, NodeRole::Storage).await;
     cluster.start_adding_nodes(added).await;
     kill_and_restart(cluster, probe, rng).await;
     cluster.api.client.set_members([cluster.api.client.members().as_slice(), added].concat());
@@ -127,14 +127,14 @@ async fn shrink(cluster: &mut Cluster, probe: &mut AvailabilityProbe, rng: &mut 
     let members = cluster.api.client.members();
     let removed = rng.pick(&members);
     cluster.api.client.set_members(members.into_iter().filter(|&node| node != removed));
-    let is_lost = rng.below(3) == 0;
-    if is_lost {
+    let is_killed_before_removal = rng.below(3) == 0;
+    if is_killed_before_removal {
         cluster.kill(&[removed]);
     }
     cluster.start_cluster_change(json!({ "type": "remove_node", "node": removed })).await;
     kill_and_restart(cluster, probe, rng).await;
     cluster.wait_for_cluster_change().await;
-    if !is_lost {
+    if !is_killed_before_removal {
         let status = cluster.node(removed).wait_for_exit().await;
         assert_eq!(status.code(), Some(1), "node {removed} should exit after its removal: {status}");
     }
@@ -163,7 +163,7 @@ async fn check_order_events(cluster: &Cluster, records: &[AttemptRecord]) {
     assert!(!orders.is_empty(), "nothing was sold");
     for node in cluster.api.client.members() {
         wait_until_empty(&format!("node {node} serves an event for these orders"), TIMEOUT, || async {
-            let events = cluster.events(node).await.unwrap_or_default();
+            let events = cluster.fetch_all_events(node).await.unwrap_or_default();
             let ids: BTreeSet<&str> =
                 events.iter().filter_map(|event| event["data"]["id"].as_str()).collect();
             orders.iter().filter(|&&order| !ids.contains(order)).map(|&order| order.to_owned()).collect()

@@ -12,7 +12,7 @@ use cluster::{
 };
 
 /// Units per product.
-const STOCK: u64 = 60;
+const UNITS_PER_PRODUCT: u64 = 60;
 /// Number of kills between invariant checks.
 const KILLS_PER_ROUND: u64 = 5;
 /// Number of kills in a long test run. `FLASHSALE_KILLS` overrides it.
@@ -23,9 +23,11 @@ const SHORT_RUN_KILLS: u64 = 3;
 
 #[tokio::test]
 async fn invariants_hold_under_random_kills() {
-    let kills = env_number("FLASHSALE_KILLS");
-    let (kills_min, kills_max) =
-        (kills.unwrap_or(by_test_run_length(SHORT_RUN_KILLS, DEFAULT_KILLS)), kills.unwrap_or(DEFAULT_KILLS));
+    let requested_kill_count = env_number("FLASHSALE_KILLS");
+    let (kills_min, kills_max) = (
+        requested_kill_count.unwrap_or(by_test_run_length(SHORT_RUN_KILLS, DEFAULT_KILLS)),
+        requested_kill_count.unwrap_or(DEFAULT_KILLS),
+    );
     let mut cluster = Cluster::start(ClusterSettings::with_small_log()).await;
     let mut rng = TestRng::new(cluster.seed, u64::MAX);
     let mut probe = AvailabilityProbe::start(&cluster).await;
@@ -37,10 +39,10 @@ async fn invariants_hold_under_random_kills() {
         check_cluster_state(&cluster, &records).await;
         all_records.extend(records);
         kills_done += count;
-        let (attempts, granted) = (all_records.len(), count_granted(&all_records));
+        let (request_count, granted) = (all_records.len(), count_granted(&all_records));
         let ambiguous = count_ambiguous(&all_records);
         eprintln!(
-            "{kills_done} of {kills_min} kills: {attempts} attempts, {granted} granted, {ambiguous} ambiguous"
+            "{kills_done} of {kills_min} kills: {request_count} attempts, {granted} granted, {ambiguous} ambiguous"
         );
     }
     if kills_done > kills_min.min(KILLS_PER_ROUND) {
@@ -59,11 +61,11 @@ async fn run_round(
     kills_done: u64,
     count: u64,
 ) -> Vec<AttemptRecord> {
-    let product = Product::new(format!("drop-{kills_done}"), STOCK);
-    let profile = LoadProfile { buyers: 32, pause: Duration::from_millis(5), ..LoadProfile::default() };
-    let load = BuyerLoad::start_sampled(cluster, product, profile).await;
+    let product = Product::new(format!("drop-{kills_done}"), UNITS_PER_PRODUCT);
+    let profile = LoadProfile { buyer_count: 32, pause: Duration::from_millis(5), ..LoadProfile::default() };
+    let load = BuyerLoad::start_with_stock_sampling(cluster, product, profile).await;
     for _ in 0..count {
-        load.wait_for_grants(1).await;
+        load.wait_for_reserved_units(1).await;
         KillCycle::run(cluster, probe, rng, &load.current_product(), KillTarget::Random).await;
     }
     load.stop().await

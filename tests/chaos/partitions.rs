@@ -5,21 +5,21 @@ use std::time::{Duration, Instant};
 use cluster::invariants::{check_all_invariants, grant_order};
 use cluster::{
     Api, AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, ClusterClient, ClusterSettings, LinkState,
-    LoadProfile, Product, ReserveAttempt, TestRng, assert_no_violations, by_test_run_length, count_granted,
-    let_time_pass, run_attempt, shard_of, wait_until,
+    LoadProfile, Product, ReservationRequest, TestRng, assert_no_violations, by_test_run_length,
+    count_granted, let_time_pass, run_attempt, shard_of, wait_until,
 };
 use tokio::task::JoinSet;
 
 /// Initial stock. Each test ends by selling what is left, so that some buyers are refused with `sold_out`.
-const STOCK: u64 = 500;
-const PRODUCT: &str = "shoe";
+const INITIAL_STOCK: u64 = 500;
+const PRODUCT_ID: &str = "shoe";
 /// Duration of a follower's isolation. Spans several election timeouts.
 const ISOLATION_TIME: Duration = Duration::from_millis(1_500);
 /// Time allowed for a lossy link to inject its faults. The proxy on a link can inject a fault on each chunk
 /// of data that it forwards, and heartbeats alone produce thousands of chunks in this time.
 const FAULT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Number of buyers that keep sending to an isolated leader instead of failing over.
-const PINNED_BUYERS: u64 = 8;
+const PINNED_BUYER_COUNT: u64 = 8;
 
 /// Two nodes cannot reach each other, but both can reach the third.
 #[tokio::test]
@@ -49,7 +49,7 @@ async fn isolated_leader_serves_nothing_while_others_keep_selling() {
         sale.cluster.set_node_links(leader, link_state);
         let pinned = start_pinned_buyers(&sale.cluster, leader, number);
         sale.assert_recovers().await;
-        sale.cluster.leader_among(shard_of(PRODUCT), &sale.cluster.other_nodes(leader)).await;
+        sale.cluster.leader_among(shard_of(PRODUCT_ID), &sale.cluster.other_nodes(leader)).await;
         sale.wait_for_progress().await;
         let healed_at = Instant::now();
         sale.heal().await;
@@ -148,17 +148,17 @@ async fn leadership_transfers_under_load_on_slow_links() {
 
 #[tokio::test]
 async fn leader_with_broken_outgoing_links_is_replaced() {
-    break_links(|leader, follower| (leader, follower)).await;
+    check_sale_survives_broken_links(|leader, follower| (leader, follower)).await;
 }
 
 #[tokio::test]
-async fn followers_with_broken_links_to_leader_do_not_disrupt() {
-    break_links(|leader, follower| (follower, leader)).await;
+async fn sale_continues_when_links_from_followers_to_leader_break() {
+    check_sale_survives_broken_links(|leader, follower| (follower, leader)).await;
 }
 
 /// Breaks one direction of the link between the leader and each follower. `link` maps `(leader, follower)` to
 /// the `(source, destination)` of the direction to break.
-async fn break_links(link: fn(u64, u64) -> (u64, u64)) {
+async fn check_sale_survives_broken_links(link: fn(u64, u64) -> (u64, u64)) {
     let mut sale = NetworkFaultFixture::start().await;
     // With `OneWay`, the source's requests arrive but it gets no responses. With the other states, it cannot
     // send at all.
@@ -184,11 +184,11 @@ fn start_pinned_buyers(cluster: &Cluster, node: u64, round: u64) -> JoinSet<Atte
     let profile = LoadProfile { cancel_percent: 0, pay_percent: 0, ..LoadProfile::default() };
     let buyer = |number| {
         let name = format!("pinned-{round}-{number}");
-        let attempt = ReserveAttempt::new(PRODUCT, &name, &name);
+        let attempt = ReservationRequest::new(PRODUCT_ID, &name, &name);
         let (api, mut rng) = (Api { client: client.clone() }, TestRng::new(cluster.seed, 1_000_000 + number));
         async move { run_attempt(&api, attempt, profile, &mut rng).await }
     };
-    (0..PINNED_BUYERS).map(buyer).collect()
+    (0..PINNED_BUYER_COUNT).map(buyer).collect()
 }
 
 /// A running sale on a cluster whose nodes connect through fault-injecting proxies.
@@ -212,9 +212,11 @@ impl NetworkFaultFixture {
         // granted.
         let timeout = Duration::from_millis(700);
         let pause = Duration::from_millis(100);
-        let slow_profile = LoadProfile { buyers: 8, timeout, pause, ..LoadProfile::default() };
+        let slow_profile = LoadProfile { buyer_count: 8, timeout, pause, ..LoadProfile::default() };
         let profile = LoadProfile { cancel_percent: 0, replaces_sold_out_product: false, ..slow_profile };
-        let load = BuyerLoad::start_sampled(&cluster, Product::new(PRODUCT, STOCK), profile).await;
+        let load =
+            BuyerLoad::start_with_stock_sampling(&cluster, Product::new(PRODUCT_ID, INITIAL_STOCK), profile)
+                .await;
         let sale = NetworkFaultFixture { cluster, probe, load };
         sale.wait_for_progress().await;
         sale
@@ -222,17 +224,17 @@ impl NetworkFaultFixture {
 
     /// Waits until 20 more reservations are granted.
     async fn wait_for_progress(&self) {
-        self.load.wait_for_grants(20).await;
+        self.load.wait_for_reserved_units(20).await;
     }
 
     /// Returns the leader of the product's shard.
     async fn leader(&self) -> u64 {
-        self.cluster.leader_of(PRODUCT).await
+        self.cluster.leader_of(PRODUCT_ID).await
     }
 
     /// Returns the term of the product's shard according to `node`.
     async fn term(&self, node: u64) -> u64 {
-        self.cluster.shard_state(node, PRODUCT).await.term
+        self.cluster.shard_state(node, PRODUCT_ID).await.term
     }
 
     /// Asserts that every shard recovers in time. Call this right after a change that leaves a quorum.
@@ -252,7 +254,7 @@ impl NetworkFaultFixture {
         let NetworkFaultFixture { mut cluster, load, .. } = self;
         cluster.wait_until_ready().await;
         load.disable_pauses();
-        load.wait_for_total_grants(STOCK - count_granted(&extra_records)).await;
+        load.wait_for_total_reserved_units(INITIAL_STOCK - count_granted(&extra_records)).await;
         let mut records = load.stop().await;
         records.extend(extra_records);
         check_all_invariants(&cluster, &records).await;

@@ -8,7 +8,7 @@ use tempfile::TempDir;
 use crate::runner::{CliOutput, assert_usage_error, path_str, run_flashsale};
 
 /// A cluster configuration with non-loopback addresses. The admin token comes from the environment.
-const CONFIG: &str = r#"[cluster]
+const CLUSTER_CONFIG_TOML: &str = r#"[cluster]
 name = "shop"
 [auth.tokens]
 admin = ["env:ADMIN"]
@@ -33,38 +33,41 @@ const ADMIN_ENV: &[(&str, &str)] = &[("ADMIN", "0123456789abcdef")];
 
 struct CertsFixture {
     dir: TempDir,
-    config: PathBuf,
+    config_path: PathBuf,
 }
 
 impl CertsFixture {
     fn new() -> CertsFixture {
         let dir = tempfile::tempdir().expect("create temp dir");
-        let config = dir.path().join("cluster.toml");
-        std::fs::write(&config, CONFIG).expect("write file");
-        CertsFixture { dir, config }
+        let config_path = dir.path().join("cluster.toml");
+        std::fs::write(&config_path, CLUSTER_CONFIG_TOML).expect("write file");
+        CertsFixture { dir, config_path }
     }
 
     fn tls_file_path(&self, name: &str) -> PathBuf {
         self.dir.path().join("tls").join(name)
     }
 
-    fn read(&self, name: &str) -> String {
+    fn read_tls_file(&self, name: &str) -> String {
         std::fs::read_to_string(self.tls_file_path(name)).expect("read certificate file")
     }
 
     fn run_certs(&self, args: &[&str]) -> CliOutput {
-        run_flashsale(&[&["certs", "--config", path_str(&self.config)], args].concat(), &[])
+        run_flashsale(&[&["certs", "--config", path_str(&self.config_path)], args].concat(), &[])
     }
 
     #[track_caller]
-    fn issue(&self, args: &[&str]) -> String {
+    fn issue_certs(&self, args: &[&str]) -> String {
         let run = self.run_certs(args);
         assert_eq!((run.status, run.stderr.as_str()), (0, ""));
         run.stdout
     }
 
     fn run_config_check(&self, args: &[&str]) -> CliOutput {
-        run_flashsale(&[&["config", "check", "--config", path_str(&self.config)], args].concat(), ADMIN_ENV)
+        run_flashsale(
+            &[&["config", "check", "--config", path_str(&self.config_path)], args].concat(),
+            ADMIN_ENV,
+        )
     }
 }
 
@@ -79,7 +82,7 @@ fn is_private(path: &Path) -> bool {
 #[test]
 fn issues_ca_and_node_certificates() {
     let fixture = CertsFixture::new();
-    let stdout = fixture.issue(&["--name", "shop.example.net"]);
+    let stdout = fixture.issue_certs(&["--name", "shop.example.net"]);
     for expected in [
         "flashsale://shop/node/1, node-1.example.net, 192.0.2.1, shop.example.net, localhost",
         &format!("copy to node 2: {} ", path_str(&fixture.tls_file_path("ca.crt"))),
@@ -99,39 +102,46 @@ fn issues_ca_and_node_certificates() {
 #[test]
 fn existing_files_are_replaced_only_on_request() {
     let fixture = CertsFixture::new();
-    fixture.issue(&["--node", "1", "--node", "2"]);
-    let (ca, original) = (fixture.read("ca.crt"), fixture.read("node-1.crt"));
+    fixture.issue_certs(&["--node", "1", "--node", "2"]);
+    let (ca, original) = (fixture.read_tls_file("ca.crt"), fixture.read_tls_file("node-1.crt"));
     assert!(!fixture.tls_file_path("node-3.crt").exists());
-    fixture.issue(&[]);
-    assert_eq!((fixture.read("ca.crt"), fixture.read("node-1.crt")), (ca.clone(), original.clone()));
+    fixture.issue_certs(&[]);
+    assert_eq!(
+        (fixture.read_tls_file("ca.crt"), fixture.read_tls_file("node-1.crt")),
+        (ca.clone(), original.clone())
+    );
     assert!(fixture.tls_file_path("node-3.crt").exists(), "the missing certificate should be created");
 
-    fixture.issue(&["--renew", "--node", "1"]);
-    let renewed = fixture.read("node-1.crt");
-    assert!(fixture.read("ca.crt") == ca && renewed != original);
+    fixture.issue_certs(&["--renew", "--node", "1"]);
+    let renewed = fixture.read_tls_file("node-1.crt");
+    assert!(fixture.read_tls_file("ca.crt") == ca && renewed != original);
 
-    fixture.issue(&["--new-ca"]);
-    let bundle = fixture.read("ca.crt");
-    assert!(certificate_count(&bundle) == 2 && bundle.contains(&ca) && fixture.read("node-1.crt") == renewed);
+    fixture.issue_certs(&["--new-ca"]);
+    let bundle = fixture.read_tls_file("ca.crt");
+    assert!(
+        certificate_count(&bundle) == 2
+            && bundle.contains(&ca)
+            && fixture.read_tls_file("node-1.crt") == renewed
+    );
     assert_eq!(fixture.run_config_check(&["--node", "1"]).status, 0);
     assert_usage_error(&fixture.run_certs(&["--drop-old-ca"]), &["node-1.crt", "run --renew first"]);
-    assert_eq!(fixture.read("ca.crt"), bundle);
+    assert_eq!(fixture.read_tls_file("ca.crt"), bundle);
     assert_usage_error(
         &fixture.run_certs(&["--name", "sale.example"]),
         &["node-1.crt", "sale.example", "--renew"],
     );
-    fixture.issue(&["--renew"]);
-    fixture.issue(&["--drop-old-ca"]);
-    let new_ca = fixture.read("ca.crt");
+    fixture.issue_certs(&["--renew"]);
+    fixture.issue_certs(&["--drop-old-ca"]);
+    let new_ca = fixture.read_tls_file("ca.crt");
     assert!(certificate_count(&new_ca) == 1 && !new_ca.contains(&ca));
     assert!(is_private(&fixture.tls_file_path("ca.key")));
-    fixture.issue(&["--json"]);
+    fixture.issue_certs(&["--json"]);
 }
 
 #[test]
 fn renewal_requires_ca_key() {
     let fixture = CertsFixture::new();
-    fixture.issue(&[]);
+    fixture.issue_certs(&[]);
     std::fs::remove_file(fixture.tls_file_path("ca.key")).expect("remove CA key");
     assert_usage_error(&fixture.run_certs(&["--renew"]), &["ca.crt exists", "ca.key does not"]);
 }
@@ -146,7 +156,7 @@ fn config_check_reports_certificate_problems() {
         &["node-1.crt", "create it with `flashsale certs`"],
     );
 
-    fixture.issue(&["--days", "20"]);
+    fixture.issue_certs(&["--days", "20"]);
     let run = fixture.run_config_check(&["--node", "1"]);
     assert!(run.status == 0 && run.stdout.contains("expires in 19 days"), "{}", run.stdout);
 
@@ -176,8 +186,8 @@ fn compose_secrets_and_config_are_valid() {
     // The script creates the secrets in its own directory. A symlink makes it use the temporary one.
     let script = dir.path().join("create-secrets");
     std::os::unix::fs::symlink(source.join("create-secrets"), &script).expect("link script");
-    let binaries = std::path::Path::new(env!("CARGO_BIN_EXE_flashsale")).with_file_name("");
-    let path = format!("{}:{}", binaries.display(), std::env::var("PATH").expect("PATH is set"));
+    let binary_dir = std::path::Path::new(env!("CARGO_BIN_EXE_flashsale")).with_file_name("");
+    let path = format!("{}:{}", binary_dir.display(), std::env::var("PATH").expect("PATH is set"));
     let created = std::process::Command::new(script).env("PATH", path).output().expect("run script");
     assert!(created.status.success(), "{created:?}");
     for node in ["1", "2", "3"] {

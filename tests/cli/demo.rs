@@ -12,33 +12,37 @@ use tokio::process::Command;
 use crate::runner::run_flashsale;
 
 /// Runs `flashsale demo --access MODE`, asserts that it succeeds, and returns its JSON report.
-fn run_demo(mode: &str) -> Value {
-    let run = run_flashsale(&["demo", "--access", mode, "--stock", "20", "--buyers", "200", "--json"], &[]);
+fn run_demo(access_mode: &str) -> Value {
+    let run =
+        run_flashsale(&["demo", "--access", access_mode, "--stock", "20", "--buyers", "200", "--json"], &[]);
     run.assert_success();
     let report = run.json();
     assert_eq!(json!([report["sold"], report["leader_kills"], report["audit"]["ok"]]), json!([20, 1, true]));
-    let access = &report["access"];
-    assert_eq!(json!([access["mode"], access["ok"], access["bypassed"]]), json!([mode, true, 0]));
+    let access_report = &report["access"];
+    assert_eq!(
+        json!([access_report["mode"], access_report["ok"], access_report["bypassed"]]),
+        json!([access_mode, true, 0])
+    );
     assert!(report["refused"]["not_admitted"].as_u64() > Some(0), "{report}");
     report
 }
 
 #[test]
 fn queue_admits_buyers_until_the_stock_is_sold() {
-    let access = &run_demo("queue")["access"];
-    assert_eq!(access["joined"], 200);
-    assert!(access["selected"].as_u64() >= Some(20), "{access}");
+    let access_report = &run_demo("queue")["access"];
+    assert_eq!(access_report["joined"], 200);
+    assert!(access_report["selected"].as_u64() >= Some(20), "{access_report}");
 }
 
 #[test]
 fn draw_offers_the_units_of_failed_payments_to_losers() {
-    let access = &run_demo("draw")["access"];
-    assert_eq!(access["selected"], 20);
-    assert!(access["offers"].as_u64() >= Some(2), "{access}");
+    let access_report = &run_demo("draw")["access"];
+    assert_eq!(access_report["selected"], 20);
+    assert!(access_report["offers"].as_u64() >= Some(2), "{access_report}");
 }
 
 #[test]
-fn batched_open_loop_sells_out_across_a_leader_kill() {
+fn demo_with_fixed_rate_batches_sells_out_despite_a_leader_kill() {
     let args = ["demo", "--batch", "--rate", "5000", "--stock", "40", "--buyers", "2000", "--json"];
     let run = run_flashsale(&args, &[]);
     run.assert_success();
@@ -50,7 +54,7 @@ fn batched_open_loop_sells_out_across_a_leader_kill() {
 }
 
 #[test]
-fn portable_platform_survives_the_leader_kill() {
+fn demo_with_portable_platform_code_survives_a_leader_kill() {
     let args = ["demo", "--stock", "20", "--buyers", "200", "--json"];
     let run = run_flashsale(&args, &[("FLASHSALE_PLATFORM", "portable")]);
     run.assert_success();
@@ -62,7 +66,7 @@ fn portable_platform_survives_the_leader_kill() {
 }
 
 #[tokio::test]
-async fn watched_sale_is_gradual_and_its_console_outlives_the_leader() {
+async fn watch_flag_sells_gradually_and_web_console_survives_a_leader_kill() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
     command.args(["demo", "--watch=5s", "--stock", "40", "--buyers", "200", "--json"]).env_clear();
     // A failed assertion kills the demo before it can delete its data, so the test owns the temporary
@@ -71,9 +75,9 @@ async fn watched_sale_is_gradual_and_its_console_outlives_the_leader() {
     command.env("TMPDIR", directory.path()).env("FLASHSALE__STORAGE__SEGMENT_BYTES", "1048576");
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     let mut demo = command.spawn().expect("run flashsale");
-    let mut notes = BufReader::new(demo.stderr.take().expect("stderr is piped")).lines();
+    let mut stderr_lines = BufReader::new(demo.stderr.take().expect("stderr is piped")).lines();
     let link = loop {
-        let line = notes.next_line().await.expect("valid UTF-8").expect("a link to the console");
+        let line = stderr_lines.next_line().await.expect("valid UTF-8").expect("a link to the console");
         if let Some(link) = line.strip_prefix("open the console: ") {
             break link.to_owned();
         }
@@ -96,7 +100,7 @@ async fn watched_sale_is_gradual_and_its_console_outlives_the_leader() {
     assert!(sold_counts.len() >= 5, "{sold_counts:?}");
 
     let output = demo.wait_with_output().await.expect("the demo exits");
-    assert!(output.status.success(), "{output:?}: {:?}", notes.next_line().await);
+    assert!(output.status.success(), "{output:?}: {:?}", stderr_lines.next_line().await);
     let report: Value = serde_json::from_slice(&output.stdout).expect("one JSON object");
     assert_eq!(json!([report["sold"], report["leader_kills"], report["audit"]["ok"]]), json!([40, 1, true]));
 }

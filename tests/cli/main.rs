@@ -1,15 +1,15 @@
 //! Tests the command line by running the real `flashsale` binary.
 
-mod access;
 mod catalog;
 mod certs;
 mod config;
 mod demo;
 mod draw_verify;
-mod manual;
+mod man_and_completions;
 mod orders;
 mod rehearse;
 mod runner;
+mod sale_modes;
 mod simulator;
 mod sinks;
 mod up;

@@ -22,7 +22,8 @@ struct OrdersFixture {
 
 impl OrdersFixture {
     async fn start(faults: &str) -> OrdersFixture {
-        let mut cluster = Cluster::prepare(ClusterSettings { nodes: 1, ..ClusterSettings::with_provider() });
+        let mut cluster =
+            Cluster::prepare(ClusterSettings { storage_node_count: 1, ..ClusterSettings::with_provider() });
         let provider = ProviderSimulator::start(&cluster, faults).await;
         cluster.start_all().await;
         let fixture = OrdersFixture { cluster, provider };
@@ -35,10 +36,10 @@ impl OrdersFixture {
     }
 
     /// Runs a command, asserts its exit status and that its output contains `expected`, and returns stdout.
-    async fn run_expecting(&self, line: &str, status: i32, expected: &str) -> String {
-        let run = self.cluster.run_cli(&[1], line).await;
+    async fn run_expecting(&self, command_line: &str, status: i32, expected: &str) -> String {
+        let run = self.cluster.run_cli(&[1], command_line).await;
         let is_found = run.stdout.contains(expected) || run.stderr.contains(expected);
-        assert!(run.status == status && is_found, "`{line}` should print `{expected}`: {run:?}");
+        assert!(run.status == status && is_found, "`{command_line}` should print `{expected}`: {run:?}");
         run.stdout
     }
 
@@ -64,7 +65,7 @@ impl OrdersFixture {
         columns.map(|column| row[column].clone())
     }
 
-    async fn send(&self, method: Method, path: &str, body: Value) -> Value {
+    async fn send_as_admin(&self, method: Method, path: &str, body: Value) -> Value {
         let request =
             ApiRequest::new(method, path).with_admin_token().buyer("ann").idempotency_key(path).body(body);
         let response = self.cluster.api.call(1, &request).await;
@@ -75,7 +76,7 @@ impl OrdersFixture {
     /// Starts a purchase of one unit and returns the reservation's path.
     async fn purchase(&self, card: TestCard) -> String {
         let body = json!({"quantity": 1, "payment_method": card.payment_method});
-        reservation_path(&self.send(Method::POST, "/v1/products/shoe/purchases", body).await)
+        reservation_path(&self.send_as_admin(Method::POST, "/v1/products/shoe/purchases", body).await)
     }
 
     /// Waits until the reservation at `path` has a string at the JSON `pointer` that starts with `prefix`.
@@ -112,13 +113,14 @@ fn reservation_path(reservation: &Value) -> String {
 #[tokio::test]
 async fn charges_and_returns_are_shown_and_exported() {
     let fixture = OrdersFixture::start("").await;
-    let held = fixture.send(Method::POST, "/v1/products/shoe/reservations", json!({"quantity": 3})).await;
+    let held =
+        fixture.send_as_admin(Method::POST, "/v1/products/shoe/reservations", json!({"quantity": 3})).await;
     let reservation = reservation_path(&held);
     let charges = [("shipping", 495), ("tax", 100), ("tax", 20), ("discount", -300)];
     let charges = charges.map(|(kind, amount)| json!({"type": kind, "amount": amount}));
-    fixture.send(Method::PATCH, &reservation, json!({"charges": charges})).await;
+    fixture.send_as_admin(Method::PATCH, &reservation, json!({"charges": charges})).await;
     let card = json!({"payment_method": TestCard::GOOD.payment_method});
-    fixture.send(Method::POST, &format!("{reservation}/payment"), card).await;
+    fixture.send_as_admin(Method::POST, &format!("{reservation}/payment"), card).await;
     let order = fixture.await_order(&reservation).await;
 
     let return_units = format!("order return {order} --quantity");
@@ -201,8 +203,9 @@ async fn dispute_raises_an_alarm_until_lost_and_passes_reconciliation() {
 }
 
 #[tokio::test]
-async fn refused_requests_and_failed_polls_are_counted() {
-    let mut cluster = Cluster::prepare(ClusterSettings { nodes: 1, ..ClusterSettings::with_provider() });
+async fn metrics_count_refused_provider_requests_and_failed_polls() {
+    let mut cluster =
+        Cluster::prepare(ClusterSettings { storage_node_count: 1, ..ClusterSettings::with_provider() });
     let provider = ProviderSimulator::start(&cluster, "[[fault]]\nkind = \"refuse\"").await;
     cluster.start_all().await;
     let fixture = OrdersFixture { cluster, provider };

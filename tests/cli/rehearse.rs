@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use axum::routing::post;
 use axum::{Json, Router};
 use cluster::{
-    ADMIN_TOKEN, ApiRequest, CliOutput, Cluster, ClusterSettings, NODES, Product, ProviderSimulator,
+    ADMIN_TOKEN, ApiRequest, CliOutput, Cluster, ClusterSettings, NODE_IDS, Product, ProviderSimulator,
     RunningCommand, flashsale_binary,
 };
 use reqwest::Method;
@@ -53,7 +53,7 @@ const REPORT_FIELDS: [&str; 18] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn paid_run_sells_out_and_passes_audit() {
+async fn rehearsal_with_payments_sells_out_and_passes_audit() {
     let mut cluster = Cluster::prepare(ClusterSettings::with_provider());
     let provider = ProviderSimulator::start(&cluster, "").await;
     cluster.start_all().await;
@@ -77,23 +77,23 @@ async fn paid_run_sells_out_and_passes_audit() {
     for percentile in ["p50", "p90", "p99", "p999", "max"] {
         assert!(report["latency_ms"][percentile].as_f64() > Some(0.0), "{percentile}: {report}");
     }
-    let captured = provider.ledger().iter().filter(|intent| intent.captured > 0).count();
+    let captured = provider.ledger().iter().filter(|intent| intent.captured_amount > 0).count();
     assert_eq!(captured as u64, STOCK);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn supports_separate_admin_listener() {
+async fn rehearsal_works_with_a_separate_admin_listener() {
     let mut cluster = Cluster::prepare(ClusterSettings::light_load());
     // Move the admin listeners to the ports that `cluster` sends its requests to. Buyers use other ports.
-    let urls = NODES.map(|node| format!("http://{}", cluster.ports.http(node + 3))).join(" ");
-    for node in NODES {
+    let urls = NODE_IDS.map(|node| format!("http://{}", cluster.ports.http(node + 3))).join(" ");
+    for node in NODE_IDS {
         let (admin, http) = (cluster.ports.http(node).to_string(), cluster.ports.http(node + 3).to_string());
         let listen = |listener: &str| format!("FLASHSALE__NODE__{node}__{listener}__LISTEN");
         cluster.node(node).add_env(vec![(listen("ADMIN"), admin), (listen("HTTP"), http)]);
     }
     cluster.start_all().await;
     cluster.api.put_product(&Product::new("shoe", STOCK)).await;
-    let mut command = cluster.command(flashsale_binary(), &NODES);
+    let mut command = cluster.command(flashsale_binary(), &NODE_IDS);
     command.args("rehearse --product shoe --rate 100 --duration 1 --buyers-url".split(' ')).arg(urls);
     let run = RunningCommand::spawn(&mut command).wait().await;
     run.assert_success();
@@ -101,7 +101,7 @@ async fn supports_separate_admin_listener() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn unpaid_run_cancels_all_holds() {
+async fn rehearsal_without_payments_cancels_all_holds() {
     let cluster = Cluster::start(ClusterSettings::light_load()).await;
     cluster.api.put_product(&Product::new("shoe", STOCK)).await;
     let run = rehearse(&cluster, "--product shoe --buyers 10 --rate 100 --duration 1").await;
@@ -137,14 +137,15 @@ async fn start_proxy(cluster: &Cluster, router: Router) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn batched_attempts_are_retried_with_their_keys_and_timed_from_arrival() {
+async fn batch_retries_reuse_idempotency_keys_and_count_toward_latency() {
     const ROUTE: &str = "/v1/reservations/batch";
-    let cluster = Cluster::start(ClusterSettings { nodes: 1, ..ClusterSettings::light_load() }).await;
+    let cluster =
+        Cluster::start(ClusterSettings { storage_node_count: 1, ..ClusterSettings::light_load() }).await;
     cluster.api.put_product(&Product::new("shoe", STOCK)).await;
     let http = cluster::http_client_builder().build().expect("a client");
     let route_url = format!("http://{}{ROUTE}", cluster.ports.http(1));
-    let sends: Arc<Mutex<HashMap<String, Vec<Instant>>>> = Arc::default();
-    let proxy_sends = Arc::clone(&sends);
+    let send_times_by_key: Arc<Mutex<HashMap<String, Vec<Instant>>>> = Arc::default();
+    let proxy_sends = Arc::clone(&send_times_by_key);
     // The node executes every reservation request, but the proxy replaces the first two results for each
     // idempotency key with retryable errors.
     let hide_results = async move |Json(batch): Json<Value>| {
@@ -172,7 +173,7 @@ async fn batched_attempts_are_retried_with_their_keys_and_timed_from_arrival() {
     assert_eq!(results, json!([STOCK, {"sold_out": 100 - STOCK}, 0]), "{report}");
     assert!(report["latency_ms"]["p50"].as_f64() >= Some(1_000.0), "{report}");
     assert!(report["rate"]["offered"] == 100 && report["rate"]["achieved"].as_u64() <= Some(50), "{report}");
-    for times in sends.lock().expect("not poisoned").values() {
+    for times in send_times_by_key.lock().expect("not poisoned").values() {
         assert!(times.len() == 3 && times[2] - times[1] >= Duration::from_secs(1), "{times:?}");
     }
 
@@ -191,7 +192,7 @@ async fn terminal_shows_live_progress() {
     let rehearsal = format!("stty cols 200; {flashsale} rehearse --product shoe --rate 100 --duration 2");
     let mut terminal = tokio::process::Command::new("script");
     terminal.args(["--quiet", "--return", "--command", &rehearsal, "/dev/null"]);
-    let urls = NODES.map(|node| format!("http://{}", cluster.ports.http(node))).join(",");
+    let urls = NODE_IDS.map(|node| format!("http://{}", cluster.ports.http(node))).join(",");
     terminal.env("FLASHSALE_URL", urls).env("FLASHSALE_TOKEN", ADMIN_TOKEN).env("TERM", "xterm");
     let output = terminal.output().await.expect("`script` from util-linux is installed");
     let screen = String::from_utf8(output.stdout).expect("valid UTF-8");
@@ -203,8 +204,9 @@ async fn terminal_shows_live_progress() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn copy_of_scheduled_product_is_archived_even_after_ctrl_c() {
-    let cluster = Cluster::start(ClusterSettings { nodes: 1, ..ClusterSettings::light_load() }).await;
+async fn temporary_product_copy_is_archived_even_after_ctrl_c() {
+    let cluster =
+        Cluster::start(ClusterSettings { storage_node_count: 1, ..ClusterSettings::light_load() }).await;
     let send = async |request: ApiRequest| cluster.api.call(1, &request.with_admin_token()).await.body;
     let product = json!({
         "name": "Shoe", "price": {"amount": 900, "currency": "eur"}, "stock": STOCK, "payment": "none",

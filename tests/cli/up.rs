@@ -27,13 +27,13 @@ struct UpProcess {
 }
 
 impl UpProcess {
-    fn start(data: &Path, options: &[&str]) -> UpProcess {
-        UpProcess::start_with_env(data, options, &[])
+    fn start(data_dir: &Path, options: &[&str]) -> UpProcess {
+        UpProcess::start_with_env(data_dir, options, &[])
     }
 
-    fn start_with_env(data: &Path, options: &[&str], env: &[(&str, &str)]) -> UpProcess {
+    fn start_with_env(data_dir: &Path, options: &[&str], env: &[(&str, &str)]) -> UpProcess {
         let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
-        command.args(["up", "--http-port", "0", "--data"]).arg(data).args(options);
+        command.args(["up", "--http-port", "0", "--data"]).arg(data_dir).args(options);
         // The Raft log's segment files are written in full when created, so small ones speed up startup.
         command.env_clear().env("FLASHSALE__STORAGE__SEGMENT_BYTES", "1048576").envs(env.iter().copied());
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -66,7 +66,7 @@ impl UpProcess {
     }
 
     fn signal(&self, signal: Signal) {
-        kill_process(pid(self.child.id()), signal).expect("send signal");
+        kill_process(to_pid(self.child.id()), signal).expect("send signal");
     }
 
     fn wait_for_stderr(&mut self, expected: &str) {
@@ -108,14 +108,14 @@ fn poll_until<T>(timeout: Duration, mut poll: impl FnMut() -> Option<T>) -> Opti
     }
 }
 
-fn pid(id: u32) -> Pid {
+fn to_pid(id: u32) -> Pid {
     i32::try_from(id).ok().and_then(Pid::from_raw).expect("valid process id")
 }
 
 /// Parses the process id from a line like `node 1  http://…  pid 7  log …`.
 fn parse_pid(line: &str) -> Option<Pid> {
     let mut tokens = line.split_whitespace().skip_while(|word| *word != "pid");
-    tokens.nth(1)?.parse().ok().map(pid)
+    tokens.nth(1)?.parse().ok().map(to_pid)
 }
 
 /// Returns whether a process has exited. A zombie counts, because some environments never reap orphans.
@@ -191,7 +191,7 @@ fn tls_nodes_are_verified_with_generated_ca() {
 }
 
 #[test]
-fn beacon_changes_only_with_the_fresh_flag() {
+fn lottery_beacon_changes_only_with_the_fresh_flag() {
     let directory = tempfile::tempdir().expect("create temp dir");
     let data = directory.path().join("data");
     let chains = [&["--nodes", "1"][..], &[], &["--nodes", "1", "--fresh"]].map(|options| {
@@ -226,7 +226,7 @@ fn cluster_size_changes_only_with_the_fresh_flag() {
 }
 
 #[tokio::test]
-async fn links_open_the_console_and_the_configured_sale_page() {
+async fn printed_links_open_the_console_and_the_configured_sale_page() {
     let directory = tempfile::tempdir().expect("create temp dir");
     let data = directory.path().join("data");
     let env =

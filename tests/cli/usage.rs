@@ -153,7 +153,7 @@ fn parse_errors_point_to_help() {
 }
 
 #[test]
-fn url_variable_accepts_several_nodes() {
+fn url_env_var_accepts_several_node_urls() {
     let env = [("FLASHSALE_URL", "http://127.0.0.1:9, http://127.0.0.1:7 http://127.0.0.1:11")];
     let run = run_flashsale(&["audit"], &env);
     assert_eq!(run.status, 1, "{}", run.stderr);
@@ -174,7 +174,7 @@ fn unreachable_cluster_exits_with_status_1() {
 }
 
 #[test]
-fn up_rejects_directory_with_unrelated_files() {
+fn up_command_rejects_directory_with_unrelated_files() {
     let dir = tempfile::tempdir().expect("create temp dir");
     std::fs::write(dir.path().join("thesis.txt"), "years of work").expect("write file");
     let run = run_flashsale(&["up", "--fresh", "--data", path_str(dir.path())], &[]);
@@ -183,7 +183,7 @@ fn up_rejects_directory_with_unrelated_files() {
 }
 
 #[test]
-fn up_reports_port_in_use() {
+fn up_command_reports_port_in_use() {
     let dir = tempfile::tempdir().expect("create temp dir");
     // `--http-port` accepts at most 63535, and macOS assigns higher ports too.
     let (_listener, port) = (0..10_000)

@@ -34,7 +34,7 @@ pub(crate) fn write_jsonl(name: &str, values: &[impl Serialize]) {
 
 /// Stores the directory `root/name` as a fixture. Also writes a list of its entries, because git omits empty
 /// directories.
-pub(crate) fn pack(root: &Path, name: &str) {
+pub(crate) fn pack_directory(root: &Path, name: &str) {
     let (mut pending, mut index) = (vec![name.to_owned()], Vec::new());
     while let Some(name) = pending.pop() {
         if let Ok(entries) = fs::read_dir(root.join(&name)) {
@@ -54,8 +54,8 @@ pub(crate) fn pack(root: &Path, name: &str) {
     write(&format!("{name}-files.txt"), index.concat());
 }
 
-/// Recreates the directory `root/name`, byte for byte, from the fixture that [`pack`] stored.
-pub(crate) fn unpack(root: &Path, name: &str) {
+/// Recreates the directory `root/name`, byte for byte, from the fixture that [`pack_directory`] stored.
+pub(crate) fn unpack_directory(root: &Path, name: &str) {
     for name in read(&format!("{name}-files.txt")).lines() {
         if name.ends_with('/') {
             fs::create_dir(root.join(name)).expect("writable");

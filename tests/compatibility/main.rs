@@ -1,11 +1,11 @@
 //! Tests this build against the data and interfaces of the released build. See `docs/compatibility.md`.
 
 mod cli;
-mod data;
 mod fixture;
-mod names;
 mod openapi;
+mod public_names;
 mod recorded_call;
+mod released_data;
 // Not a compatibility test. It is here to reuse `cli`, and because another test binary would add link time.
 mod orders;
 mod sale;

@@ -29,25 +29,25 @@ fn released_document() -> Value {
 
 /// Flattens a document to facts: lines such as `get /v1/orders 200 application/json.data[].id: "string"`.
 fn flatten_document(document: &Value) -> BTreeSet<String> {
-    let mut collector = DocumentFlattener { document, facts: BTreeSet::new() };
+    let mut flattener = DocumentFlattener { document, facts: BTreeSet::new() };
     for (path, operations) in object_members(&document["paths"]) {
         for (method, operation) in object_members(operations) {
-            collector.facts.insert(format!("{method} {path} is {}", operation["operationId"]));
+            flattener.facts.insert(format!("{method} {path} is {}", operation["operationId"]));
             let request = format!("{method} {path} request");
-            collector.add_message(&request, &operation["requestBody"]);
+            flattener.add_message(&request, &operation["requestBody"]);
             for parameter in json_array(&operation["parameters"]) {
-                let parameter = collector.resolve(parameter);
+                let parameter = flattener.resolve(parameter);
                 let location =
                     format!("{request}.{} {}", json_str(&parameter["in"]), json_str(&parameter["name"]));
-                collector.add_schema(&location, &parameter["schema"]);
-                collector.facts.extend((parameter["required"] == true).then(|| location + REQUIRED_SUFFIX));
+                flattener.add_schema(&location, &parameter["schema"]);
+                flattener.facts.extend((parameter["required"] == true).then(|| location + REQUIRED_SUFFIX));
             }
             for (status, response) in object_members(&operation["responses"]) {
-                collector.add_message(&format!("{method} {path} {status}"), response);
+                flattener.add_message(&format!("{method} {path} {status}"), response);
             }
         }
     }
-    collector.facts
+    flattener.facts
 }
 
 struct DocumentFlattener<'a> {
@@ -100,9 +100,9 @@ impl<'a> DocumentFlattener<'a> {
     /// requires it.
     fn add_alternatives(&mut self, location: &str, alternatives: &'a [Value]) {
         let facts_of = |schema| {
-            let mut collector = DocumentFlattener { document: self.document, facts: BTreeSet::new() };
-            collector.add_schema(location, schema);
-            collector.facts
+            let mut flattener = DocumentFlattener { document: self.document, facts: BTreeSet::new() };
+            flattener.add_schema(location, schema);
+            flattener.facts
         };
         let per_alternative: Vec<_> = alternatives.iter().map(facts_of).collect();
         let is_guaranteed = |fact: &&String| {

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tokio::io::AsyncReadExt;
 
 use crate::TIMEOUT;
-use crate::cli::{command, run};
+use crate::cli::{cli_command, run_cli};
 use crate::recorded_call::{RecordedCall, json_array, json_str, record_get};
 use crate::sale::{WebhookReceiver, await_subscription};
 use crate::upgrade::wait_for_state_machine_upgrade;
@@ -60,7 +60,7 @@ fn sorted_column(rows: &[CsvRow], column: &str) -> Vec<String> {
 }
 
 async fn export(cluster: &Cluster, args: &str) -> Vec<CsvRow> {
-    parse_csv(run(cluster, &format!("order export {args}")).await.as_bytes())
+    parse_csv(run_cli(cluster, &format!("order export {args}")).await.as_bytes())
 }
 
 #[track_caller]
@@ -73,11 +73,11 @@ fn assert_fails(output: &Output, code: i32, message: &str) {
 async fn orders_are_exported_listed_and_shown() {
     let cluster = Cluster::start(ClusterSettings::light_load()).await;
     add_products(&cluster).await;
-    assert_eq!(run(&cluster, "order export").await.lines().count(), 1, "only the header");
+    assert_eq!(run_cli(&cluster, "order export").await.lines().count(), 1, "only the header");
     let metadata = json!({"street": HOSTILE_TEXT, "phone": "+49 30 1", "=key": "=1+1", "sku": "forged"});
     let id = buy(&cluster, "shirt.m", "ann", metadata.clone()).await;
     for _ in 0..2 {
-        assert!(run(&cluster, &format!("order refund {id} --amount 99")).await.contains("0.99 USD"));
+        assert!(run_cli(&cluster, &format!("order refund {id} --amount 99")).await.contains("0.99 USD"));
     }
     buy(&cluster, "shirt.l", "@bob", json!({"street": "Elm St 2"})).await;
     buy(&cluster, "cap", "cat", json!({})).await;
@@ -89,9 +89,9 @@ async fn orders_are_exported_listed_and_shown() {
 }
 
 async fn check_formats(cluster: &Cluster, id: &str, metadata: &Value) {
-    let all = export(cluster, "").await;
-    assert_eq!(sorted_column(&all, "sku"), ["'-L", "Cap, \"red\"", "Größe-M"]);
-    let row = all.iter().find(|row| row["id"] == id).expect("the order is exported");
+    let all_rows = export(cluster, "").await;
+    assert_eq!(sorted_column(&all_rows, "sku"), ["'-L", "Cap, \"red\"", "Größe-M"]);
+    let row = all_rows.iter().find(|row| row["id"] == id).expect("the order is exported");
     for (column, value) in [
         ("status", "partially_refunded"),
         ("product_id", "shirt.m"),
@@ -108,11 +108,11 @@ async fn check_formats(cluster: &Cluster, id: &str, metadata: &Value) {
     }
     assert_eq!(&row["metadata"].parse::<Value>().expect("JSON"), metadata);
 
-    let chosen = run(cluster, "order export --metadata-keys zip,street --delimiter ; --bom").await;
+    let chosen = run_cli(cluster, "order export --metadata-keys zip,street --delimiter ; --bom").await;
     assert!(chosen.starts_with("\u{feff}\"id\";"), "{chosen}");
     assert!(chosen.contains("\"metadata\";\"metadata.zip\";\"metadata.street\"\n"), "{chosen}");
 
-    let line = run(cluster, "order export --format jsonl --product shirt.m").await;
+    let line = run_cli(cluster, "order export --format jsonl --product shirt.m").await;
     assert!(!line.contains(['\u{202e}', '\u{9b}']), "{line}");
     assert_eq!(
         line.parse::<Value>().expect("JSON"),
@@ -130,7 +130,7 @@ async fn check_filters(cluster: &Cluster) {
         ("--group shirt --status confirmed", &["shirt.l"]),
     ] {
         assert_eq!(sorted_column(&export(cluster, filter).await, "product_id"), products, "{filter}");
-        let list = run(cluster, &format!("order list {filter}")).await;
+        let list = run_cli(cluster, &format!("order list {filter}")).await;
         assert!(list.contains("10.00 USD"), "{list}");
         for (product, sku) in PRODUCTS {
             assert_eq!(list.contains(sku), products.contains(&product), "{filter}: {list}");
@@ -147,12 +147,12 @@ async fn check_filters(cluster: &Cluster) {
 }
 
 async fn check_show(cluster: &Cluster, id: &str, metadata: &Value) {
-    let shown = run(cluster, &format!("order show {id}")).await;
+    let shown = run_cli(cluster, &format!("order show {id}")).await;
     for part in ["Größe-M", "cart/ann", "1.98 USD", r"Main St 1\nfloor\u202e 2\u001b[2J\u009b"] {
         assert!(shown.contains(part), "{part}: {shown}");
     }
     assert_eq!(shown.matches("succeeded  0.99 USD").count(), 2, "{shown}");
-    let json = run(cluster, &format!("order show {id} --json")).await;
+    let json = run_cli(cluster, &format!("order show {id} --json")).await;
     assert!(!json.contains(['\u{202e}', '\u{9b}']), "{json}");
     let json: Value = json.parse().expect("JSON");
     assert_eq!((&json["metadata"], json_array(&json["refunds"]).len()), (metadata, 2));
@@ -167,20 +167,20 @@ async fn check_errors(cluster: &Cluster) {
         ("--json --bom", 2, "--format csv"),
     ] {
         let output =
-            command(cluster, &format!("order export {args}")).output().await.expect("the binary runs");
+            cli_command(cluster, &format!("order export {args}")).output().await.expect("the binary runs");
         assert_fails(&output, code, message);
         assert!(output.stdout.is_empty(), "{args}");
     }
     for args in ["order export", "order export --format jsonl"] {
         let full = std::fs::File::options().write(true).open("/dev/full").expect("Linux has /dev/full");
         let child =
-            command(cluster, args).stdout(full).stderr(Stdio::piped()).spawn().expect("the binary runs");
+            cli_command(cluster, args).stdout(full).stderr(Stdio::piped()).spawn().expect("the binary runs");
         assert_fails(&child.wait_with_output().await.expect("it exits"), 1, "cannot write to stdout");
     }
 }
 
 #[tokio::test]
-async fn only_a_webhook_that_names_returns_receives_them() {
+async fn webhook_receives_return_events_only_if_its_filter_lists_them() {
     for (filter, is_delivered) in [("", false), ("product,refund,dispute,return", true)] {
         let receiver = WebhookReceiver::start().await;
         let webhook_url = Some(receiver.url.clone());
@@ -190,10 +190,10 @@ async fn only_a_webhook_that_names_returns_receives_them() {
         await_subscription(&cluster, &receiver).await;
         add_products(&cluster).await;
         let id = buy(&cluster, "cap", "ann", json!({})).await;
-        run(&cluster, &format!("order return {id} --quantity 1")).await;
+        run_cli(&cluster, &format!("order return {id} --quantity 1")).await;
         // Events arrive in order. Once this later refund's event arrives, a missing return event must have
         // been filtered out.
-        run(&cluster, &format!("order refund {id}")).await;
+        run_cli(&cluster, &format!("order refund {id}")).await;
         let events = wait_until_some("the refund is delivered", TIMEOUT, || {
             ready(Some(receiver.events().to_string()).filter(|events| events.contains(r#""type":"refund""#)))
         })
@@ -205,25 +205,25 @@ async fn only_a_webhook_that_names_returns_receives_them() {
 #[tokio::test]
 async fn an_export_is_complete_or_fails() {
     let mut cluster = Cluster::prepare(ClusterSettings::default());
-    let limits = [
+    let settings = [
         ("AUTH__TOKENS__VIEWER", "viewer-token-of-a-test"),
         ("LIMITS__UNLIMITED", ""),
         ("LIMITS__PER_IP", "4/s burst 1"),
     ];
-    for (key, value) in limits {
+    for (key, value) in settings {
         cluster.set_env(&format!("FLASHSALE__{key}"), value);
     }
     cluster.start_all().await;
     add_products(&cluster).await;
     let mut ids = vec![buy(&cluster, "cap", "first", json!({"gift": "yes"})).await];
-    let bulky: Value = ["a", "b", "c"].into_iter().map(|key| (key, "x".repeat(500))).collect();
+    let bulky_metadata: Value = ["a", "b", "c"].into_iter().map(|key| (key, "x".repeat(500))).collect();
     let purchases = stream::iter(0..210).map(async |number: usize| {
-        buy(&cluster, PRODUCTS[number % 3].0, &format!("buyer-{number}"), bulky.clone()).await
+        buy(&cluster, PRODUCTS[number % 3].0, &format!("buyer-{number}"), bulky_metadata.clone()).await
     });
     ids.extend(purchases.buffer_unordered(32).collect::<Vec<_>>().await);
     ids.sort();
 
-    let limited = command(&cluster, "order export").env("FLASHSALE_TOKEN", limits[0].1).output().await;
+    let limited = cli_command(&cluster, "order export").env("FLASHSALE_TOKEN", settings[0].1).output().await;
     let limited = parse_csv(&limited.expect("the binary runs").stdout);
     assert_eq!(sorted_column(&limited, "id"), ids, "the export waits for the rate limit");
     assert!(limited.iter().any(|row| row["metadata.gift"] == "yes"), "a key on the last page gets a column");
@@ -237,7 +237,7 @@ async fn an_export_is_complete_or_fails() {
 /// Kills `nodes` during an export. The first page of orders is larger than the buffer of the stdout pipe,
 /// which is drained only after the kill. The export therefore cannot request the second page before then.
 async fn export_while_killing(cluster: &mut Cluster, nodes: &[u64]) -> Output {
-    let mut export = command(cluster, "order export");
+    let mut export = cli_command(cluster, "order export");
     let mut child = export.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the binary runs");
     let first_byte = child.stdout.as_mut().expect("piped").read_u8().await.expect("the export starts");
     cluster.kill(nodes);

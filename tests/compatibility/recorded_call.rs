@@ -90,9 +90,9 @@ pub(crate) fn breaking_differences(location: &str, expected: &Value, actual: &Va
 }
 
 #[test]
-fn only_added_members_are_compatible() {
+fn only_added_object_fields_are_compatible() {
     use serde_json::json;
-    let count = |actual| breaking_differences("", &json!([{"a": 1, "b": null}]), &actual).len();
-    assert_eq!(count(json!([{"a": 1, "b": null, "c": 2}])), 0);
-    assert_eq!([json!([{"a": 1}]), json!([{"a": 2, "b": null}]), json!([])].map(count), [1; 3]);
+    let count_differences = |actual| breaking_differences("", &json!([{"a": 1, "b": null}]), &actual).len();
+    assert_eq!(count_differences(json!([{"a": 1, "b": null, "c": 2}])), 0);
+    assert_eq!([json!([{"a": 1}]), json!([{"a": 2, "b": null}]), json!([])].map(count_differences), [1; 3]);
 }

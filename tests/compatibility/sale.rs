@@ -17,15 +17,15 @@ use crate::recorded_call::{RecordedCall, breaking_differences, json_array, json_
 struct SaleRecorder<'a> {
     api: &'a Api,
     node: u64,
-    name: &'a str,
+    sale_name: &'a str,
     calls: Vec<RecordedCall>,
 }
 
 /// Runs the sale through `node`, with products on every shard. Returns the API calls that had an idempotency
 /// key.
-pub(crate) async fn run(api: &Api, node: u64, name: &str) -> Vec<RecordedCall> {
-    let [first, second, third] = [0, 1, 2].map(|shard| Product::on_shard(shard, name, 0).id);
-    let mut sale = SaleRecorder { api, node, name, calls: Vec::new() };
+pub(crate) async fn run(api: &Api, node: u64, sale_name: &str) -> Vec<RecordedCall> {
+    let [first, second, third] = [0, 1, 2].map(|shard| Product::on_shard(shard, sale_name, 0).id);
+    let mut sale = SaleRecorder { api, node, sale_name, calls: Vec::new() };
     sale.run_external_payments(&first).await;
     sale.run_provider_payments(&second).await;
     sale.run_product_state_changes(&third).await;
@@ -118,7 +118,7 @@ impl SaleRecorder<'_> {
 
     async fn post(&mut self, path: String, buyer: Option<&str>, body: Option<Value>) -> Value {
         let request = ApiRequest { buyer: buyer.map(str::to_owned), body, ..ApiRequest::post(path) };
-        let key = format!("{}-{}", self.name, self.calls.len());
+        let key = format!("{}-{}", self.sale_name, self.calls.len());
         let call = RecordedCall::record(self.api, self.node, request.idempotency_key(key)).await;
         self.calls.push(call.clone());
         call.response

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use cluster::invariants::{check_cluster_state, check_idempotent_replays, replica_hashes};
 use cluster::{
-    Api, ApiRequest, AttemptRecord, BackgroundTask, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODES,
-    Product, ProviderSimulator, StopSignal, wait_until, wait_until_empty,
+    Api, ApiRequest, AttemptRecord, BackgroundTask, BuyerLoad, Cluster, ClusterSettings, LoadProfile,
+    NODE_IDS, Product, ProviderSimulator, StopSignal, wait_until, wait_until_empty,
 };
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -19,7 +19,7 @@ use crate::TIMEOUT;
 use crate::recorded_call::{RecordedCall, breaking_differences, json_str, record_get, send_as_admin};
 use crate::sale::{self, WebhookReceiver, index_by_id, poll_events};
 
-const SHARDS: [u16; 3] = [0, 1, 2];
+const SHARD_IDS: [u16; 3] = [0, 1, 2];
 
 #[derive(Clone, Copy, Debug)]
 enum Build {
@@ -29,7 +29,7 @@ enum Build {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released binary; run `.ci/extended upgrade`"]
-async fn a_rolling_upgrade_loses_nothing() {
+async fn rolling_upgrade_loses_no_reservations_or_events() {
     let receiver = WebhookReceiver::start().await;
     let webhook = Some(receiver.url.clone());
     let extra_log_filter = ClusterSettings::with_small_log().extra_log_filter;
@@ -40,15 +40,15 @@ async fn a_rolling_upgrade_loses_nothing() {
         ..ClusterSettings::with_provider()
     });
     let _provider = ProviderSimulator::start(&cluster, "").await;
-    NODES.into_iter().for_each(|node| select_build(&mut cluster, node, Build::Released));
+    NODE_IDS.into_iter().for_each(|node| select_build(&mut cluster, node, Build::Released));
     cluster.start_all().await;
     let api = cluster.api.clone();
     let mut start_cursor = sale::await_subscription(&cluster, &receiver).await;
     let consumer =
         BackgroundTask::spawn(|stop| poll_events_until_stopped(api.clone(), start_cursor.clone(), stop));
     let mut loads = Vec::new();
-    for shard in SHARDS {
-        let profile = LoadProfile { buyers: 3, pay_percent: 60, ..LoadProfile::default() };
+    for shard in SHARD_IDS {
+        let profile = LoadProfile { buyer_count: 3, pay_percent: 60, ..LoadProfile::default() };
         loads.push(BuyerLoad::start(&cluster, Product::on_shard(shard, "load", 1_000_000), profile).await);
     }
     api.put_product(&Product::new("plain", 10)).await;
@@ -79,7 +79,7 @@ async fn a_rolling_upgrade_loses_nothing() {
             "{response:?}"
         );
     }
-    verify_replays(&api, &writes).await;
+    verify_idempotent_replays(&api, &writes).await;
 
     cluster.stop(3).await;
     select_build(&mut cluster, 3, Build::Released);
@@ -90,7 +90,7 @@ async fn a_rolling_upgrade_loses_nothing() {
 
     let mut records = Vec::new();
     for load in loads {
-        load.wait_for_grants(20).await;
+        load.wait_for_reserved_units(20).await;
         records.extend(load.stop().await);
     }
     check_cluster_state(&cluster, &records).await;
@@ -124,11 +124,11 @@ async fn restart_with_build(cluster: &mut Cluster, node: u64, build: Build) {
 async fn install_snapshots_on_released_node(cluster: &mut Cluster) {
     let replica = async |api: &Api, node, shard| api.shard(node, shard).await?.replica(node);
     let api = &cluster.api.clone();
-    for shard in SHARDS {
+    for shard in SHARD_IDS {
         assert_eq!(replica(api, 3, shard).await.expect("a status").snapshot_index, 0);
     }
     cluster.kill(&[3]);
-    for shard in SHARDS {
+    for shard in SHARD_IDS {
         let last_index = replica(api, 1, shard).await.expect("a status").last_log_index;
         let target_index = last_index + 2 * node::Config::RETAINED_ENTRIES;
         wait_until("the log grows", TIMEOUT, || async {
@@ -139,13 +139,13 @@ async fn install_snapshots_on_released_node(cluster: &mut Cluster) {
     take_snapshots(cluster, &[1, 2]).await;
     for node in [1, 2] {
         wait_until("the logs are compacted", TIMEOUT, || {
-            ready(cluster.node(node).count_in_log("purge log") >= SHARDS.len())
+            ready(cluster.node(node).count_in_log("purge log") >= SHARD_IDS.len())
         })
         .await;
     }
     cluster.start_and_wait(&[3]).await;
     // Node 3's log is too small to trigger a snapshot, so any snapshot that it has came from a leader.
-    for shard in SHARDS {
+    for shard in SHARD_IDS {
         wait_until("the released node installs an upgraded leader's snapshot", TIMEOUT, || async {
             let index =
                 async |node| replica(api, node, shard).await.map_or(0, |replica| replica.snapshot_index);
@@ -157,7 +157,7 @@ async fn install_snapshots_on_released_node(cluster: &mut Cluster) {
 }
 
 /// Checks a cluster in which node 1 runs the current build and node 3 the released one.
-async fn verify_mixed_versions(cluster: &Cluster, name: &str, writes: &mut Vec<RecordedCall>) {
+async fn verify_mixed_versions(cluster: &Cluster, phase_name: &str, writes: &mut Vec<RecordedCall>) {
     let api = &cluster.api;
     for (request, _) in requests_with_new_values() {
         for (node, status) in [(1, 503), (3, 400)] {
@@ -174,13 +174,17 @@ async fn verify_mixed_versions(cluster: &Cluster, name: &str, writes: &mut Vec<R
         }
     }
     cluster.run_cli(&[1], "cluster rebalance").await.assert_fails(1, "upgrade every node");
-    writes.extend(sale::run(api, 1, &format!("{name}-current")).await);
-    let released = sale::run(api, 3, &format!("{name}-released")).await;
-    verify_replays(api, &released).await;
+    writes.extend(sale::run(api, 1, &format!("{phase_name}-current")).await);
+    let released = sale::run(api, 3, &format!("{phase_name}-released")).await;
+    verify_idempotent_replays(api, &released).await;
     writes.extend(released);
     for node in [1, 3] {
         wait_until_empty("all state hashes agree", TIMEOUT, || async {
-            replica_hashes::violations(&api.audit(node).await.unwrap_or_default(), SHARDS.len(), NODES.len())
+            replica_hashes::violations(
+                &api.audit(node).await.unwrap_or_default(),
+                SHARD_IDS.len(),
+                NODE_IDS.len(),
+            )
         })
         .await;
         assert!(runs_state_machine_version(api, node, 1).await, "new rules are active in a mixed cluster");
@@ -189,9 +193,9 @@ async fn verify_mixed_versions(cluster: &Cluster, name: &str, writes: &mut Vec<R
     assert_eq!(record_get(api, 1, "/v1/products/plain").await.response["current_stock"]["held"], 0);
 }
 
-async fn verify_replays(api: &Api, writes: &[RecordedCall]) {
+async fn verify_idempotent_replays(api: &Api, writes: &[RecordedCall]) {
     for write in writes {
-        for node in NODES {
+        for node in NODE_IDS {
             assert_eq!(write.replay_and_compare(api, node).await, [""; 0]);
         }
     }
@@ -228,7 +232,7 @@ fn requests_to_new_routes() -> [(ApiRequest, Value); 2] {
 /// cursors of the other build.
 async fn poll_events_until_stopped(api: Api, mut cursor: Option<String>, stop: StopSignal) -> Vec<Value> {
     let (mut events, mut interval) = (Vec::new(), tokio::time::interval(Duration::from_millis(50)));
-    for node in NODES.into_iter().cycle() {
+    for node in NODE_IDS.into_iter().cycle() {
         interval.tick().await;
         let is_last = stop.is_set();
         events.extend(poll_events(&api, node, &mut cursor).await);
@@ -255,13 +259,13 @@ async fn verify_events(
     assert_eq!(breaking_differences("", &index_by_id(polled), &index_by_id(stored)), [""; 0]);
 }
 
-async fn runs_state_machine_version(api: &Api, node: u64, rules: u64) -> bool {
+async fn runs_state_machine_version(api: &Api, node: u64, version: u64) -> bool {
     // The metric is summed over the shards.
-    api.metric_sum(node, "flashsale_rules", "").await == Some(rules * SHARDS.len() as u64)
+    api.metric_sum(node, "flashsale_rules", "").await == Some(version * SHARD_IDS.len() as u64)
 }
 
 pub(crate) async fn wait_for_state_machine_upgrade(cluster: &Cluster) {
-    for node in NODES {
+    for node in NODE_IDS {
         wait_until("the current rules are active", TIMEOUT, || {
             runs_state_machine_version(&cluster.api, node, engine::MAX_STATE_MACHINE_VERSION.into())
         })
@@ -272,7 +276,7 @@ pub(crate) async fn wait_for_state_machine_upgrade(cluster: &Cluster) {
 /// Makes `nodes` write a snapshot of each shard and compact their logs, by downloading the snapshots.
 pub(crate) async fn take_snapshots(cluster: &Cluster, nodes: &[u64]) {
     for &node in nodes {
-        for shard in SHARDS {
+        for shard in SHARD_IDS {
             let request = ApiRequest::get(format!("/v1/cluster/shards/{shard}/snapshot")).with_admin_token();
             wait_until("a snapshot is written", TIMEOUT, || async {
                 cluster.api.client.send_for_text(node, &request).await.is_some()

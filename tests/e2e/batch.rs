@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use cluster::{Api, ApiRequest, Cluster, ClusterSettings, NODES, Product, ReserveAttempt, wait_until};
+use cluster::{Api, ApiRequest, Cluster, ClusterSettings, NODE_IDS, Product, ReservationRequest, wait_until};
 use futures_util::future::{join, join_all};
 use serde_json::{Value, json};
 use tokio::sync::Notify;
@@ -14,7 +14,7 @@ const BATCHES_PER_NODE: usize = 3;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Sends `attempts` as a batch, resends those that got a 5xx result, and returns the results in order.
-async fn reserve_all(api: &Api, node: u64, attempts: &[ReserveAttempt]) -> Vec<Value> {
+async fn reserve_all(api: &Api, node: u64, attempts: &[ReservationRequest]) -> Vec<Value> {
     let (mut results, started_at) = (vec![Value::Null; attempts.len()], Instant::now());
     loop {
         let needs_retry = |result: &Value| result["status"].as_u64().is_none_or(|status| status >= 500);
@@ -22,7 +22,7 @@ async fn reserve_all(api: &Api, node: u64, attempts: &[ReserveAttempt]) -> Vec<V
         let Some(&first) = pending.first() else { return results };
         assert!(started_at.elapsed() < TIMEOUT, "no definite result: {}", results[first]);
         let items = pending.iter().map(|&index| {
-            let ReserveAttempt { product, buyer, key } = &attempts[index];
+            let ReservationRequest { product, buyer, idempotency_key: key } = &attempts[index];
             json!({ "product_id": product, "buyer_id": buyer, "idempotency_key": key, "quantity": 1 })
         });
         let body = json!({ "attempts": items.collect::<Value>() });
@@ -49,7 +49,11 @@ async fn batches_sell_exactly_the_stock_when_the_leader_is_killed() {
         for batch in 0..BATCHES_PER_NODE {
             let attempts: Vec<_> = (0..BATCH_SIZE)
                 .map(|number| {
-                    ReserveAttempt::new(&products[number % 2].id, format!("{node}-{batch}-{number}"), "key")
+                    ReservationRequest::new(
+                        &products[number % 2].id,
+                        format!("{node}-{batch}-{number}"),
+                        "key",
+                    )
                 })
                 .collect();
             let results = reserve_all(&api, node, &attempts).await;
@@ -63,14 +67,14 @@ async fn batches_sell_exactly_the_stock_when_the_leader_is_killed() {
         answered.notified().await;
         cluster.kill(&[leader]);
     };
-    let (outcomes, ()) = join(join_all(NODES.map(send_to)), kill).await;
+    let (outcomes, ()) = join(join_all(NODE_IDS.map(send_to)), kill).await;
     let (granted, refused): (Vec<_>, Vec<_>) =
         outcomes.into_iter().flatten().partition(|(_, result)| result["status"] == 201);
     assert!(refused.iter().all(|(_, result)| result["code"] == "sold_out"), "{refused:?}");
     let ids: BTreeSet<_> = granted.iter().map(|(_, result)| result["reservation"]["id"].as_str()).collect();
     assert_eq!((granted.len(), ids.len()), (2 * STOCK, 2 * STOCK));
 
-    let [survivor, other] = cluster.other_nodes(leader);
+    let [survivor, other_survivor] = cluster.other_nodes(leader);
     for chunk in granted.chunks(1_000) {
         let attempts: Vec<_> = chunk.iter().map(|(attempt, _)| attempt.clone()).collect();
         for ((attempt, first), replay) in chunk.iter().zip(reserve_all(&api, survivor, &attempts).await) {
@@ -82,7 +86,7 @@ async fn batches_sell_exactly_the_stock_when_the_leader_is_killed() {
         }
     }
     for (attempt, first) in granted.iter().step_by(199) {
-        let replay = api.call(other, &attempt.request()).await;
+        let replay = api.call(other_survivor, &attempt.request()).await;
         assert!(replay.is_replay && replay.body == first["reservation"], "{replay:?}");
     }
     for product in &products {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 /// Fakes the CAPTCHA provider's verification endpoint. Each test token has the form `STATUS BODY`, and the
 /// handler responds with that status and body.
-async fn siteverify(form: String) -> (StatusCode, String) {
+async fn fake_siteverify(form: String) -> (StatusCode, String) {
     let (_, token) =
         form_urlencoded::parse(form.as_bytes()).find(|(name, _)| name == "response").expect("a token");
     let (status, body) = token.split_once(' ').expect("a status and a body");
@@ -16,14 +16,17 @@ async fn siteverify(form: String) -> (StatusCode, String) {
 }
 
 #[tokio::test]
-async fn only_bad_tokens_are_blamed_on_the_buyer() {
+async fn bad_captcha_token_returns_403_and_verifier_failure_returns_503() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let url = format!("http://{}/", listener.local_addr().expect("an address"));
-    tokio::spawn(axum::serve(listener, Router::new().route("/", post(siteverify))).into_future());
+    tokio::spawn(axum::serve(listener, Router::new().route("/", post(fake_siteverify))).into_future());
     let limits_toml = "challenge_always = [\"shoe\"]\n\
                   verifier = { site_key = \"k\", secret = \"s\", action = \"buy\", hostnames = [\"Shop.example\"] }\n";
-    let mut cluster =
-        Cluster::prepare(ClusterSettings { nodes: 1, limits_toml, ..ClusterSettings::light_load() });
+    let mut cluster = Cluster::prepare(ClusterSettings {
+        storage_node_count: 1,
+        limits_toml,
+        ..ClusterSettings::light_load()
+    });
     cluster.set_env("FLASHSALE__LIMITS__VERIFIER__URL", &url);
     cluster.start_all().await;
     cluster.api.put_product(&Product::new("shoe", 10)).await;
@@ -47,7 +50,7 @@ async fn only_bad_tokens_are_blamed_on_the_buyer() {
         (200, success(json!("buy"), "shop.example"), 201),
     ];
     let client = http_client_builder().build().expect("a client");
-    let url = format!("http://{}/v1/products/shoe/reservations", cluster.node(1).http);
+    let url = format!("http://{}/v1/products/shoe/reservations", cluster.node(1).http_address);
     for (status, body, expected) in cases {
         let request = client.post(&url).header("Buyer-Id", "anna").header("Idempotency-Key", "k");
         let request = request.header("Challenge-Solution", format!("{status} {body}"));

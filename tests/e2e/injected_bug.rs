@@ -32,6 +32,6 @@ async fn run_load_and_check_state(cluster: &Cluster) {
         ..LoadProfile::default()
     };
     let load = BuyerLoad::start(cluster, Product::new("shoe", 1_000), profile).await;
-    load.wait_for_grants(1).await;
+    load.wait_for_reserved_units(1).await;
     check_cluster_state(cluster, &load.stop().await).await;
 }

@@ -3,8 +3,7 @@
 mod archive;
 mod batch;
 mod captcha;
-mod delivery;
-mod identity;
+mod identity_provider;
 mod injected_bug;
 mod membership;
 mod memory;
@@ -15,3 +14,4 @@ mod platform;
 mod scale;
 mod stats;
 mod streams;
+mod webhook_delivery;

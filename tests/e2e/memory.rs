@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster::{Cluster, ClusterSettings, Product, ReserveAttempt, confirm_request, shard_of, wait_until};
+use cluster::{Cluster, ClusterSettings, Product, ReservationRequest, confirm_request, shard_of, wait_until};
 
 const MEMORY_LIMIT_ENV: &str = "FLASHSALE__LIMITS__MEMORY_BYTES";
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -12,7 +12,7 @@ async fn wait_for_reserve_status(cluster: &Cluster, node: u64, status: u16) {
     wait_until(&format!("a new hold gets {status}"), TIMEOUT, || async {
         let buyer = uuid::Uuid::new_v4().to_string();
         let response =
-            cluster.api.client.send(node, &ReserveAttempt::new("shoe", buyer, "key").request()).await;
+            cluster.api.client.send(node, &ReservationRequest::new("shoe", buyer, "key").request()).await;
         response.is_ok_and(|response| {
             response.status == status && (status != 503 || response.str_field("code") == "overloaded")
         })
@@ -25,8 +25,8 @@ async fn a_follower_short_of_memory_stops_only_new_holds() {
     let mut cluster = Cluster::start(ClusterSettings::light_load()).await;
     cluster.api.put_product(&Product::new("shoe", 100_000)).await;
     cluster.api.put_product(&Product::new("hat", 0)).await;
-    let first = ReserveAttempt::new("shoe", "ann", "first").request();
-    let hold = cluster.api.call(1, &first).await;
+    let first_request = ReservationRequest::new("shoe", "ann", "first").request();
+    let hold = cluster.api.call(1, &first_request).await;
     let leader = cluster.api.leaders(1).await[usize::from(shard_of("shoe"))].expect("a leader");
     let follower = leader % 3 + 1;
 
@@ -36,8 +36,8 @@ async fn a_follower_short_of_memory_stops_only_new_holds() {
     wait_for_reserve_status(&cluster, leader, 503).await;
     assert_eq!(cluster.api.metric_sum(follower, "flashsale_memory_shortage", "").await, Some(1));
     assert_eq!(cluster.api.metric_sum(leader, "flashsale_memory_shortage", "").await, Some(0));
-    assert_eq!(cluster.api.call(leader, &first).await.str_field("id"), hold.str_field("id"));
-    let sold_out = cluster.api.call(leader, &ReserveAttempt::new("hat", "ann", "second").request()).await;
+    assert_eq!(cluster.api.call(leader, &first_request).await.str_field("id"), hold.str_field("id"));
+    let sold_out = cluster.api.call(leader, &ReservationRequest::new("hat", "ann", "second").request()).await;
     assert_eq!(sold_out.str_field("code"), "sold_out");
     assert_eq!(
         cluster.api.call(leader, &confirm_request(hold.str_field("id"), "ann")).await.str_field("status"),

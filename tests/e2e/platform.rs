@@ -1,10 +1,10 @@
 //! Tests both implementations of the operating system layer: the Linux one and the portable one.
 //! `FLASHSALE_PLATFORM` selects which one a node uses.
 
-use cluster::{Cluster, ClusterSettings, Product, ReserveAttempt};
+use cluster::{Cluster, ClusterSettings, Product, ReservationRequest};
 use rustix::fs::OFlags;
 
-const NODES: [u64; 3] = [1, 2, 3];
+const NODE_IDS: [u64; 3] = [1, 2, 3];
 
 /// Returns whether a process has a file open with `O_DIRECT`.
 fn uses_direct_io(pid: u32) -> bool {
@@ -16,16 +16,16 @@ fn uses_direct_io(pid: u32) -> bool {
 }
 
 #[tokio::test]
-async fn each_implementation_recovers_the_log_of_the_other() {
+async fn linux_and_portable_platforms_recover_each_others_log() {
     let mut cluster = Cluster::prepare(ClusterSettings::light_load());
     let mut holds = Vec::new();
     for (round, platform) in ["linux", "portable", "linux"].into_iter().enumerate() {
         cluster.set_env("FLASHSALE_PLATFORM", platform);
-        cluster.start_and_wait(&NODES).await;
+        cluster.start_and_wait(&NODE_IDS).await;
         if round == 0 {
             cluster.api.put_product(&Product::new("shoe", 10)).await;
         }
-        let request = ReserveAttempt::new("shoe", format!("buyer-{round}"), "key").request();
+        let request = ReservationRequest::new("shoe", format!("buyer-{round}"), "key").request();
         let response = cluster.api.call(1, &request).await;
         assert_eq!(response.status, 201);
         holds.push((request, response.str_field("id").to_owned()));
@@ -40,13 +40,13 @@ async fn each_implementation_recovers_the_log_of_the_other() {
             assert_eq!(cluster.api.metric_sum(1, name, "").await > Some(0), is_linux, "{platform}: {name}");
         }
         // Kill all nodes at once, so that each must recover the holds from its own log.
-        cluster.kill(&NODES);
+        cluster.kill(&NODE_IDS);
     }
     assert_eq!(cluster.node(1).count_in_log("the memory limit is unknown"), 1);
 }
 
 #[tokio::test]
-async fn portable_implementation_prefaults_within_a_configured_limit() {
+async fn portable_platform_prefaults_memory_only_if_a_memory_limit_is_set() {
     let mut cluster = Cluster::prepare(ClusterSettings::light_load());
     cluster.set_env("FLASHSALE_PLATFORM", "portable");
     cluster.set_env("FLASHSALE__STORAGE__PREFAULT_BYTES", "8MiB");

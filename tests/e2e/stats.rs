@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use cluster::{
-    ApiRequest, Cluster, ClusterSettings, PRICE, Product, ReserveAttempt, confirm_request, wait_until_some,
+    ApiRequest, Cluster, ClusterSettings, Product, ReservationRequest, UNIT_PRICE_CENTS, confirm_request,
+    wait_until_some,
 };
 use http::Method;
 use serde_json::{Value, json};
@@ -27,22 +28,22 @@ async fn poll_stats_until(
 }
 
 /// Returns the value at `pointer` in each item of `list`.
-fn column(list: &Value, pointer: &str) -> Value {
+fn field_of_each(list: &Value, pointer: &str) -> Value {
     list.as_array().expect("an array").iter().map(|item| json!(item.pointer(pointer))).collect()
 }
 
 /// Creates three product groups: one with a buyer waiting in its queue, one with an entry in its lottery
 /// draw, and one whose product is archived.
-async fn add_other_groups(cluster: &Cluster) {
+async fn add_queue_draw_and_archived_groups(cluster: &Cluster) {
     for id in ["bag", "cap", "hat"] {
         cluster.api.put_product(&Product::new(id, 1)).await;
     }
-    let set_access =
+    let sale_mode_request =
         |group| ApiRequest::new(Method::PUT, format!("/v1/groups/{group}/access")).with_admin_token();
     for request in [
-        set_access("hat").body(json!({ "mode": "queue", "max_active": 1, "paused": true })),
+        sale_mode_request("hat").body(json!({ "mode": "queue", "max_active": 1, "paused": true })),
         ApiRequest::post("/v1/groups/hat/queue").buyer("ann"),
-        set_access("cap").body(json!({ "mode": "draw", "closes_at": "2100-01-01T00:00:00Z" })),
+        sale_mode_request("cap").body(json!({ "mode": "draw", "closes_at": "2100-01-01T00:00:00Z" })),
         ApiRequest::post("/v1/groups/cap/draw/entries").buyer("ann").body(json!({ "product_id": "cap" })),
         ApiRequest::post("/v1/products/bag/archive").with_admin_token().idempotency_key("archive"),
     ] {
@@ -58,7 +59,7 @@ async fn sell_shoes(cluster: &Cluster) {
     cluster.api.put_product(&Product::new("shoe.42", 4)).await;
     for (node, number) in [(1, 0), (2, 0), (2, 1), (3, 0), (3, 1), (3, 2), (3, 3)] {
         let buyer = format!("buyer-{node}-{number}");
-        let request = ReserveAttempt::new("shoe.41", &buyer, "key").request();
+        let request = ReservationRequest::new("shoe.41", &buyer, "key").request();
         let response = cluster.api.client.send(node, &request).await.expect("the node responds");
         assert_eq!(response.status, if number < 3 { 201 } else { 409 }, "{response:?}");
         if number == 0 {
@@ -70,9 +71,9 @@ async fn sell_shoes(cluster: &Cluster) {
 }
 
 #[tokio::test]
-async fn any_node_reports_the_cluster() {
+async fn any_node_reports_cluster_wide_stats() {
     let mut cluster = Cluster::start(ClusterSettings::light_load()).await;
-    add_other_groups(&cluster).await;
+    add_queue_draw_and_archived_groups(&cluster).await;
     sell_shoes(&cluster).await;
 
     for node in 1..=3 {
@@ -86,11 +87,12 @@ async fn any_node_reports_the_cluster() {
         let stats = poll_stats_until(&cluster, node, "", is_complete).await;
         assert_eq!(stats["answered_by"], node);
         let attempts = json!([{ "granted": 1 }, { "granted": 2 }, { "granted": 3, "sold_out": 1 }]);
-        assert_eq!(column(&stats["nodes"], "/attempts"), attempts);
+        assert_eq!(field_of_each(&stats["nodes"], "/attempts"), attempts);
         let buckets: Vec<Vec<u64>> =
-            serde_json::from_value(column(&stats["nodes"], "/latency_buckets")).expect("counts");
+            serde_json::from_value(field_of_each(&stats["nodes"], "/latency_buckets")).expect("counts");
         assert_eq!(Vec::from_iter(buckets.iter().map(|counts| counts.iter().sum::<u64>())), [1, 2, 4]);
-        let groups = ["/group", "/mode", "/status", "/products"].map(|field| column(&stats["groups"], field));
+        let groups =
+            ["/group", "/mode", "/status", "/products"].map(|field| field_of_each(&stats["groups"], field));
         let expected = json!([
             ["shoe", "cap", "hat", "bag"],
             ["open", "draw", "queue", "open"],
@@ -107,14 +109,14 @@ async fn any_node_reports_the_cluster() {
     cluster.pause(2);
     let is_alone = |stats: &Value| stats["not_reached"] == json!([2, 3]);
     let mut stats = poll_stats_until(&cluster, 1, "?group=shoe", is_alone).await;
-    assert_eq!(column(&stats["nodes"], "/id"), json!([1]));
+    assert_eq!(field_of_each(&stats["nodes"], "/id"), json!([1]));
     stats["sale"].as_object_mut().expect("an object").remove("read_at");
     let shoes = json!({
         "products": 2,
         "stock": { "total": 10, "available": 4, "held": 3, "sold": 3 },
         "reservations": { "held": 3, "paying": 0, "paid": 3, "expired": 0, "cancelled": 0 },
         "orders": { "confirmed": 3, "partially_refunded": 0, "refunded": 0, "cancelled": 0 },
-        "revenue": [{ "currency": "usd", "amount": 3 * PRICE, "refunded": 0 }],
+        "revenue": [{ "currency": "usd", "amount": 3 * UNIT_PRICE_CENTS, "refunded": 0 }],
         "queue": null, "waitlisted": 0, "draw": null,
     });
     assert_eq!(stats["sale"], shoes);

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cluster::{Cluster, ClusterSettings, Product, ReserveAttempt, confirm_request, http_client_builder};
+use cluster::{Cluster, ClusterSettings, Product, ReservationRequest, confirm_request, http_client_builder};
 use reqwest::{Response, StatusCode};
 use serde_json::Value;
 
@@ -70,7 +70,7 @@ async fn changes_are_streamed_by_every_node() {
     for node in nodes {
         stock_streams.push(EventStream::open(node, "/v1/products/shoe/stock/stream", "").await);
     }
-    let attempt = ReserveAttempt::new("shoe", "b-1", "k");
+    let attempt = ReservationRequest::new("shoe", "b-1", "k");
     let reserved = api.call(1, &attempt.request()).await;
     let url = reserved.str_field("stream_url").to_owned();
     let mut reservation_streams = Vec::new();

@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use crate::stats::LoadStats;
 
 /// The product that all buyers reserve.
-pub(crate) const PRODUCT: &str = "shoe";
+pub(crate) const PRODUCT_ID: &str = "shoe";
 /// Process-wide counter that gives each request a distinct buyer id and idempotency key.
 static NEXT_REQUEST_NUMBER: AtomicU64 = AtomicU64::new(0);
 const RECONNECT_DELAY: Duration = Duration::from_millis(100);
@@ -65,7 +65,7 @@ impl Buyer {
         let number = NEXT_REQUEST_NUMBER.fetch_add(1, Relaxed);
         let body = r#"{"quantity":1}"#;
         let request = format!(
-            "POST /v1/products/{PRODUCT}/reservations HTTP/1.1\r\nHost: shop\r\nBuyer-Id: b{number}\r\n\
+            "POST /v1/products/{PRODUCT_ID}/reservations HTTP/1.1\r\nHost: shop\r\nBuyer-Id: b{number}\r\n\
              Idempotency-Key: k{number}\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
             body.len()
         );
@@ -97,13 +97,14 @@ async fn read_response(stream: &mut TcpStream, buffer: &mut Vec<u8>) -> std::io:
         let mut response = httparse::Response::new(&mut headers);
         let parsed = response.parse(buffer).map_err(std::io::Error::other)?;
         if let httparse::Status::Complete(head_len) = parsed {
-            let number = |name: &str| {
+            let numeric_header = |name: &str| {
                 let header = response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
                 str::from_utf8(header.value).ok()?.parse::<u32>().ok()
             };
-            let end = head_len + number("content-length").unwrap_or(0) as usize;
+            let end = head_len + numeric_header("content-length").unwrap_or(0) as usize;
             if buffer.len() >= end {
-                let retry_after = number("retry-after").map(|seconds| Duration::from_secs(seconds.into()));
+                let retry_after =
+                    numeric_header("retry-after").map(|seconds| Duration::from_secs(seconds.into()));
                 let status = response.code.ok_or_else(|| std::io::Error::other("no status"))?;
                 let body: serde_json::Value =
                     serde_json::from_slice(&buffer[head_len..end]).unwrap_or_default();
@@ -121,9 +122,9 @@ async fn read_response(stream: &mut TcpStream, buffer: &mut Vec<u8>) -> std::io:
 pub(crate) struct BuyerPool(Vec<Buyer>);
 
 impl BuyerPool {
-    /// Creates `buyers` buyers, spread evenly over `addresses`.
-    pub(crate) fn new(addresses: &[SocketAddr], buyers: usize) -> BuyerPool {
-        BuyerPool(addresses.iter().copied().cycle().take(buyers).map(Buyer::new).collect())
+    /// Creates `buyer_count` buyers, spread evenly over `addresses`.
+    pub(crate) fn new(addresses: &[SocketAddr], buyer_count: usize) -> BuyerPool {
+        BuyerPool(addresses.iter().copied().cycle().take(buyer_count).map(Buyer::new).collect())
     }
 
     /// Runs all buyers for `duration`, then waits for the outstanding responses.

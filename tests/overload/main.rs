@@ -9,7 +9,7 @@
 //! ```
 
 mod buyer;
-mod growth;
+mod memory_growth;
 mod run;
 mod stats;
 
@@ -20,18 +20,18 @@ use run::{OverloadPlan, OverloadRun};
 
 /// The number of buyers that maximizes throughput on two cores. Fewer produce smaller batches, and more only
 /// add latency.
-const PEAK_BUYERS: usize = 1_024;
+const PEAK_THROUGHPUT_BUYER_COUNT: usize = 1_024;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn overload_causes_no_elections() {
     let (baseline_duration, overload_duration) =
         (Duration::from_secs(by_test_run_length(1, 2)), Duration::from_secs(by_test_run_length(3, 6)));
     let run = OverloadRun::execute(OverloadPlan {
-        baseline_buyers: 128,
+        baseline_buyer_count: 128,
         limits_toml: "in_flight = 128\n",
         baseline_duration,
         overload_duration,
-        rounds: 1,
+        round_count: 1,
     })
     .await;
     run.assert_sheds_only_under_overload();
@@ -46,11 +46,11 @@ async fn overload_causes_no_elections() {
 async fn sustained_overload_keeps_goodput() {
     let (baseline_duration, overload_duration) = (Duration::from_secs(10), Duration::from_secs(60));
     let run = OverloadRun::execute(OverloadPlan {
-        baseline_buyers: PEAK_BUYERS,
+        baseline_buyer_count: PEAK_THROUGHPUT_BUYER_COUNT,
         limits_toml: "in_flight = 1024\n",
         baseline_duration,
         overload_duration,
-        rounds: 30,
+        round_count: 30,
     })
     .await;
     run.assert_sheds_only_under_overload();

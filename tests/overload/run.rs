@@ -6,9 +6,11 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::{Api, BackgroundTask, Cluster, ClusterSettings, NODES, Product, StopSignal, is_full_test_run};
+use cluster::{
+    Api, BackgroundTask, Cluster, ClusterSettings, NODE_IDS, Product, StopSignal, is_full_test_run,
+};
 
-use crate::buyer::{BuyerPool, PRODUCT};
+use crate::buyer::{BuyerPool, PRODUCT_ID};
 use crate::stats::LoadStats;
 
 /// The ratio of overload buyers to baseline buyers.
@@ -35,7 +37,7 @@ const P99_LATENCY_MAX: Duration = Duration::from_secs(4);
 
 pub(crate) struct OverloadPlan {
     /// The number of buyers at baseline.
-    pub(crate) baseline_buyers: usize,
+    pub(crate) baseline_buyer_count: usize,
     /// The `[limits]` section of the nodes' configuration. It should limit each node to `baseline_buyers`
     /// requests in flight.
     pub(crate) limits_toml: &'static str,
@@ -44,13 +46,13 @@ pub(crate) struct OverloadPlan {
     /// Length of the sustained overload phase.
     pub(crate) overload_duration: Duration,
     /// The number of alternating rounds for each load.
-    pub(crate) rounds: usize,
+    pub(crate) round_count: usize,
 }
 
 /// The measurements of a run.
 pub(crate) struct OverloadRun {
     _cluster: Cluster,
-    baseline_buyers: usize,
+    baseline_buyer_count: usize,
     baseline: LoadStats,
     pub(crate) overload: LoadStats,
     /// Totals of the baseline rounds and of the overload rounds.
@@ -63,31 +65,34 @@ pub(crate) struct OverloadRun {
 
 impl OverloadRun {
     pub(crate) async fn execute(plan: OverloadPlan) -> OverloadRun {
-        let OverloadPlan { baseline_buyers, limits_toml, .. } = plan;
+        let OverloadPlan { baseline_buyer_count, limits_toml, .. } = plan;
         let mut cluster =
             Cluster::start(ClusterSettings { limits_toml, ..ClusterSettings::whole_machine() }).await;
-        cluster.api.put_product(&Product::new(PRODUCT, 100_000_000)).await;
-        let addresses = NODES.map(|node| cluster.ports.http(node));
-        let baseline = BuyerPool::new(&addresses, baseline_buyers).run_for(plan.baseline_duration).await;
+        cluster.api.put_product(&Product::new(PRODUCT_ID, 100_000_000)).await;
+        let addresses = NODE_IDS.map(|node| cluster.ports.http(node));
+        let baseline = BuyerPool::new(&addresses, baseline_buyer_count).run_for(plan.baseline_duration).await;
         let first_terms = shard_terms(&cluster).await;
-        let memory = NODES.map(|node| cluster.node(node).memory_bytes());
+        let memory_before = NODE_IDS.map(|node| cluster.node(node).memory_bytes());
         let poller = BackgroundTask::spawn(|stop| poll_status(cluster.api.clone(), stop));
-        let mut overload_pool = BuyerPool::new(&addresses, OVERLOAD_FACTOR * baseline_buyers);
+        let mut overload_pool = BuyerPool::new(&addresses, OVERLOAD_FACTOR * baseline_buyer_count);
         let mut overload = overload_pool.run_for(plan.overload_duration).await;
-        if !is_full_test_run() && overload.shed_count <= shed_count_min(baseline_buyers) {
+        if !is_full_test_run() && overload.shed_count <= shed_count_min(baseline_buyer_count) {
             // A short phase may not have reached every buyer yet.
             overload += overload_pool.run_for(plan.overload_duration).await;
         }
-        let round_totals =
-            run_alternating_rounds(BuyerPool::new(&addresses, baseline_buyers), overload_pool, plan.rounds)
-                .await;
+        let round_totals = run_alternating_rounds(
+            BuyerPool::new(&addresses, baseline_buyer_count),
+            overload_pool,
+            plan.round_count,
+        )
+        .await;
         let memory_before_and_after =
-            memory.into_iter().zip(NODES.map(|node| cluster.node(node).memory_bytes())).collect();
+            memory_before.into_iter().zip(NODE_IDS.map(|node| cluster.node(node).memory_bytes())).collect();
         let status_polls = poller.stop().await;
         let terms_before_and_after = [first_terms, shard_terms(&cluster).await];
         let run = OverloadRun {
             _cluster: cluster,
-            baseline_buyers,
+            baseline_buyer_count,
             baseline,
             overload,
             round_totals,
@@ -100,12 +105,14 @@ impl OverloadRun {
     }
 
     fn print_report(&self) {
-        let (few, many) = (self.baseline_buyers, OVERLOAD_FACTOR * self.baseline_buyers);
-        eprintln!("{few} buyers, baseline: {}", self.baseline);
-        eprintln!("{many} buyers, sustained: {}", self.overload);
-        eprintln!("{few} buyers, alternating: {}", self.round_totals[0]);
-        eprintln!("{many} buyers, alternating: {}", self.round_totals[1]);
-        let (ratio, sustained) = (100.0 * self.goodput_ratio(), 100.0 * self.sustained_ratio());
+        let (baseline_buyer_count, overload_buyer_count) =
+            (self.baseline_buyer_count, OVERLOAD_FACTOR * self.baseline_buyer_count);
+        eprintln!("{baseline_buyer_count} buyers, baseline: {}", self.baseline);
+        eprintln!("{overload_buyer_count} buyers, sustained: {}", self.overload);
+        eprintln!("{baseline_buyer_count} buyers, alternating: {}", self.round_totals[0]);
+        eprintln!("{overload_buyer_count} buyers, alternating: {}", self.round_totals[1]);
+        let (ratio, sustained) =
+            (100.0 * self.alternating_goodput_ratio(), 100.0 * self.sustained_goodput_ratio());
         eprintln!("share of peak goodput: {ratio:.1} % alternating, {sustained:.1} % sustained");
         let memory = self
             .memory_before_and_after
@@ -119,19 +126,19 @@ impl OverloadRun {
         );
     }
 
-    fn goodput_ratio(&self) -> f64 {
-        let [few, many] = &self.round_totals;
-        many.goodput() / few.goodput()
+    fn alternating_goodput_ratio(&self) -> f64 {
+        let [baseline_totals, overload_totals] = &self.round_totals;
+        overload_totals.goodput() / baseline_totals.goodput()
     }
 
-    fn sustained_ratio(&self) -> f64 {
+    fn sustained_goodput_ratio(&self) -> f64 {
         self.overload.goodput() / self.baseline.goodput().midpoint(self.round_totals[0].goodput())
     }
 
     pub(crate) fn assert_sheds_only_under_overload(&self) {
         let baseline_shed = self.baseline.shed_count + self.round_totals[0].shed_count;
         assert_eq!(baseline_shed, 0, "no request may be shed at baseline load");
-        assert!(self.overload.shed_count > shed_count_min(self.baseline_buyers), "{}", self.overload);
+        assert!(self.overload.shed_count > shed_count_min(self.baseline_buyer_count), "{}", self.overload);
     }
 
     pub(crate) fn assert_no_elections(&self) {
@@ -157,11 +164,11 @@ impl OverloadRun {
     }
 
     pub(crate) fn assert_goodput_kept(&self) {
-        let (ratio, sustained) = (self.goodput_ratio(), self.sustained_ratio());
-        let many = &self.round_totals[1];
+        let (ratio, sustained) = (self.alternating_goodput_ratio(), self.sustained_goodput_ratio());
+        let overload_totals = &self.round_totals[1];
         assert!(
-            many.shed_count > (OVERLOAD_FACTOR * self.baseline_buyers) as u64,
-            "the alternating rounds should still overload the nodes: {many}"
+            overload_totals.shed_count > (OVERLOAD_FACTOR * self.baseline_buyer_count) as u64,
+            "the alternating rounds should still overload the nodes: {overload_totals}"
         );
         assert!(ratio >= GOODPUT_RATIO_MIN, "goodput is {ratio:.2} of the peak in alternating rounds");
         assert!(
@@ -186,16 +193,16 @@ fn shed_count_min(baseline_buyers: usize) -> u64 {
     (OVERLOAD_FACTOR * baseline_buyers / 2) as u64
 }
 
-/// Alternates between the two pools for `rounds` rounds, and returns the totals of each.
+/// Alternates between the two pools for `round_count` rounds, and returns the totals of each.
 async fn run_alternating_rounds(
     mut baseline_pool: BuyerPool,
     mut overload_pool: BuyerPool,
-    rounds: usize,
+    round_count: usize,
 ) -> [LoadStats; 2] {
     // Warm up, so that connection setup does not lower the measured peak.
     baseline_pool.run_for(BASELINE_ROUND_DURATION).await;
     let (mut baseline, mut overload) = (LoadStats::default(), LoadStats::default());
-    for _ in 0..rounds {
+    for _ in 0..round_count {
         overload += overload_pool.run_for(OVERLOAD_ROUND_DURATION).await;
         baseline += baseline_pool.run_for(BASELINE_ROUND_DURATION).await;
     }
@@ -219,7 +226,7 @@ struct PollStats {
 /// Polls the cluster status on the nodes in turn, as an operator would.
 async fn poll_status(api: Api, stop: StopSignal) -> PollStats {
     let mut stats = PollStats::default();
-    for node in NODES.into_iter().cycle() {
+    for node in NODE_IDS.into_iter().cycle() {
         if stop.is_set() {
             break;
         }

@@ -21,10 +21,10 @@ use engine::OrderId;
 use purchase_load::PurchaseLoad;
 use serde_json::{Value, json};
 
-const SHARDS: u16 = 3;
+const SHARD_COUNT: u16 = 3;
 const PRODUCTS_PER_SHARD: u16 = 2;
-const NEW_NODE: u64 = 4;
-const STATUS_INTERVAL: Duration = Duration::from_millis(200);
+const NEW_NODE_ID: u64 = 4;
+const STATUS_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 fn order_count() -> usize {
     env_number("FLASHSALE_ORDERS").unwrap_or(by_test_run_length(2_000, 100_000))
@@ -37,11 +37,11 @@ fn step_timeout() -> Duration {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs PostgreSQL, and Java and Maven for Kafka"]
-async fn every_order_arrives_in_order_after_a_sale_without_consumers() {
+async fn consumers_receive_every_order_in_sequence_after_an_outage() {
     let (count, mut destinations) = (order_count(), Destinations::prepare().await);
     let machine_share = if count > 10_000 { MachineShare::Whole } else { MachineShare::Half };
     let mut cluster = Cluster::prepare(ClusterSettings {
-        spare_nodes: &[NEW_NODE],
+        spare_nodes: &[NEW_NODE_ID],
         machine_share,
         ..ClusterSettings::default()
     });
@@ -53,7 +53,7 @@ async fn every_order_arrives_in_order_after_a_sale_without_consumers() {
     wait_until("every consumer has its cursors", step_timeout(), async || {
         let sinks = sink_status(&cluster).await;
         let has_cursors =
-            |sink: &Value| (0..SHARDS).all(|id| sink["shards"][usize::from(id)]["cursor"].is_u64());
+            |sink: &Value| (0..SHARD_COUNT).all(|id| sink["shards"][usize::from(id)]["cursor"].is_u64());
         sinks.len() == Destinations::COUNT && sinks.iter().all(has_cursors)
     })
     .await;
@@ -66,7 +66,7 @@ async fn every_order_arrives_in_order_after_a_sale_without_consumers() {
     );
     println!("sold {count} orders in {:.1?}", started_at.elapsed());
     // Wait until the new node leads a shard, so that it has to deliver events from before it joined.
-    let is_leading = async || cluster.api.leaders(NEW_NODE).await.contains(&Some(NEW_NODE));
+    let is_leading = async || cluster.api.leaders(NEW_NODE_ID).await.contains(&Some(NEW_NODE_ID));
     wait_until("the new node leads a shard", step_timeout(), is_leading).await;
 
     let backlogs = wait_until_some("every consumer lacks every order", step_timeout(), async || {
@@ -107,8 +107,8 @@ fn append_config_sections(path: &Path, sections: &str) {
 /// Creates products that cost nothing, so that a purchase becomes an order without a payment step.
 async fn create_products(cluster: &Cluster, stock: usize) -> Vec<String> {
     let mut ids = Vec::new();
-    for number in 0..SHARDS * PRODUCTS_PER_SHARD {
-        let product = Product::on_shard(number % SHARDS, &format!("ticket{number}"), stock as u64);
+    for number in 0..SHARD_COUNT * PRODUCTS_PER_SHARD {
+        let product = Product::on_shard(number % SHARD_COUNT, &format!("ticket{number}"), stock as u64);
         let free = json!({ "payment": "none", "price": { "amount": 0, "currency": "usd" } });
         let response = cluster.api.put_product_with_fields(&product, free).await;
         assert!(response.is_success(), "{response:?}");
@@ -135,24 +135,24 @@ async fn restart_leader(cluster: &mut Cluster, shard: u16) {
 async fn replace_leader(cluster: &mut Cluster, shard: u16, sections: &str) {
     let old = kill_leader(cluster, shard).await;
     fs::remove_dir_all(cluster.data_dir(old)).expect("the data directory is removed");
-    let (config, started_at) = (cluster.write_replacement_config(old, NEW_NODE), Instant::now());
+    let (config, started_at) = (cluster.write_replacement_config(old, NEW_NODE_ID), Instant::now());
     append_config_sections(&config, sections);
-    cluster.start_node_with_config(NEW_NODE, &config);
+    cluster.start_node_with_config(NEW_NODE_ID, &config);
     let health_check = ApiRequest::get("/healthz");
-    let is_up = async || cluster.api.client.send(NEW_NODE, &health_check).await.is_ok();
+    let is_up = async || cluster.api.client.send(NEW_NODE_ID, &health_check).await.is_ok();
     wait_until("the new node responds", step_timeout(), is_up).await;
 
     // Run the CLI directly, because the timeout of `Cluster::cli` is too short to copy a large sale's data to
     // the new node.
     let args =
-        format!("cluster replace --old {old} --new {NEW_NODE} --peer {}", cluster.ports.peer(NEW_NODE));
+        format!("cluster replace --old {old} --new {NEW_NODE_ID} --peer {}", cluster.ports.peer(NEW_NODE_ID));
     let mut command =
         tokio::process::Command::from(cluster.command(flashsale_binary(), &cluster.other_nodes(old)));
     let output =
         tokio::time::timeout(step_timeout(), command.args(args.split(' ')).kill_on_drop(true).output());
     CliOutput::from(output.await.expect("the replacement ends").expect("the command starts"))
         .assert_success();
-    cluster.api.client.replace_member(old, NEW_NODE);
+    cluster.api.client.replace_member(old, NEW_NODE_ID);
     println!("replaced node {old} in {:.1?}", started_at.elapsed());
 }
 
@@ -178,7 +178,7 @@ async fn consumer_lags(cluster: &Cluster) -> BTreeMap<String, u64> {
 async fn wait_for_catch_up(cluster: &Cluster, name: &str, backlog: u64) {
     let (started_at, mut resumed_after) = (Instant::now(), None);
     loop {
-        let_time_pass(STATUS_INTERVAL).await;
+        let_time_pass(STATUS_POLL_INTERVAL).await;
         let (lag, elapsed) =
             (consumer_lags(cluster).await.get(name).copied().unwrap_or(backlog), started_at.elapsed());
         assert!(elapsed < step_timeout(), "{name} still lags: {:#}", json!(sink_status(cluster).await));

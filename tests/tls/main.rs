@@ -1,4 +1,4 @@
 //! Tests clusters that use TLS between nodes and HTTPS for clients.
 
-mod cost;
+mod cpu_cost;
 mod sale;

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use cluster::{
-    AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODES, Product, run_certs_command,
-    tls_connector,
+    AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODE_IDS, Product,
+    run_certs_command, tls_connector,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -65,18 +65,20 @@ async fn sale_survives_leader_kills_and_ca_rotation() {
     std::fs::copy(cluster.certificate_path("node-1.key"), &old_key).expect("copy file");
 
     let mut probe = AvailabilityProbe::start(&cluster).await;
-    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
-    for change in ["--new-ca", "--renew", "--drop-old-ca"] {
-        load.wait_for_grants(50).await;
-        cluster.change_certificates(&[change]).await;
+    let load =
+        BuyerLoad::start_with_stock_sampling(&cluster, Product::new("shoe", STOCK), LoadProfile::default())
+            .await;
+    for certificate_flag in ["--new-ca", "--renew", "--drop-old-ca"] {
+        load.wait_for_reserved_units(50).await;
+        cluster.change_certificates(&[certificate_flag]).await;
         let leader = cluster.leader_of(&load.current_product()).await;
         cluster.kill(&[leader]);
         probe.assert_recovers(Instant::now()).await;
-        load.wait_for_grants(1).await;
+        load.wait_for_reserved_units(1).await;
         cluster.start_and_wait(&[leader]).await;
     }
-    load.wait_for_grants(50).await;
+    load.wait_for_reserved_units(50).await;
     assert_untrusted_peers_rejected(&cluster, [&old_certificate, &old_key]).await;
-    assert_eq!(cluster.running_nodes(), NODES);
+    assert_eq!(cluster.running_nodes(), NODE_IDS);
     load.stop_and_check(&cluster).await;
 }

@@ -42,11 +42,11 @@ pub fn main_thread_nanos(pid: i32) -> u64 {
 
 /// Waits up to six seconds until the processes of a server are idle and `is_busy` returns `false`.
 pub fn wait_until_idle(pids: &[i32], is_busy: impl Fn() -> bool) {
-    let nanos = || pids.iter().map(|&pid| total_nanos(pid)).sum::<u64>();
+    let read_cpu_nanos = || pids.iter().map(|&pid| total_nanos(pid)).sum::<u64>();
     for _ in 0..IDLE_WINDOWS_MAX {
-        let before = nanos();
+        let before = read_cpu_nanos();
         std::thread::sleep(IDLE_WINDOW);
-        if Duration::from_nanos(nanos().saturating_sub(before)) < IDLE_WINDOW / 4 && !is_busy() {
+        if Duration::from_nanos(read_cpu_nanos().saturating_sub(before)) < IDLE_WINDOW / 4 && !is_busy() {
             return;
         }
     }

@@ -22,7 +22,7 @@ pub const STATUS_GRANTED: u16 = 201;
 pub const STATUS_REFUSED: u16 = 409;
 /// JWTs to sign in advance for each millisecond of a run. If the server handles requests faster than this,
 /// the tokens are used up and the run ends early.
-const TOKENS_PER_MILLI: u128 = 25;
+const JWTS_PER_MILLISECOND: u128 = 25;
 
 /// Clients whose connections stay open across runs, so that connection setup and teardown are measured only
 /// if the workload reconnects.
@@ -45,7 +45,7 @@ struct LoadRun {
     workload: Workload,
     started_at: Instant,
     duration: Duration,
-    expected_counter: StatusCounter,
+    expected_status_counter: StatusCounter,
     granted_counter: StatusCounter,
     /// Requests per second in an open-loop run; `None` in a closed-loop run.
     rate: Option<f64>,
@@ -84,8 +84,8 @@ impl HttpClients {
     /// Signs the JWTs for a run of `duration`. Call this before starting a measurement that would otherwise
     /// include the time to sign them.
     pub fn presign_tokens(&self, duration: Duration) {
-        if let Some(issuer) = self.workload.issuer_of_new_buyers() {
-            issuer.presign(usize::try_from(duration.as_millis() * TOKENS_PER_MILLI).unwrap());
+        if let Some(issuer) = self.workload.per_request_token_issuer() {
+            issuer.presign(usize::try_from(duration.as_millis() * JWTS_PER_MILLISECOND).unwrap());
         }
     }
 
@@ -109,7 +109,7 @@ impl HttpClients {
                 workload: self.workload.clone(),
                 started_at: Instant::now(),
                 duration,
-                expected_counter: StatusCounter::new(&self.workload, expected_status),
+                expected_status_counter: StatusCounter::new(&self.workload, expected_status),
                 granted_counter: StatusCounter::new(&self.workload, STATUS_GRANTED),
                 rate,
                 next_index: Cell::new(0),
@@ -155,7 +155,7 @@ impl Client {
                 let create = || RequestTemplate::new(&run.workload, &[IN_STOCK_PRODUCT]);
                 (self.in_stock_request.get_or_insert_with(create), &run.granted_counter)
             } else {
-                (&mut self.request, &run.expected_counter)
+                (&mut self.request, &run.expected_status_counter)
             };
             if !request.advance(&run.workload) {
                 break;

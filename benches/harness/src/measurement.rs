@@ -50,7 +50,7 @@ impl LoadResult {
     }
 
     /// Returns the number of expected results per second.
-    pub fn rate(&self) -> f64 {
+    pub fn expected_per_second(&self) -> f64 {
         self.expected_count as f64 / self.elapsed.as_secs_f64()
     }
 

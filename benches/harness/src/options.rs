@@ -26,7 +26,7 @@ pub struct RunOptions {
 }
 
 impl RunOptions {
-    pub fn rounds(&self) -> usize {
+    pub fn round_count(&self) -> usize {
         if self.quick { 1 } else { self.rounds.into() }
     }
 

@@ -16,10 +16,10 @@ use super::cpu_time;
 /// Units of stock per product: more than a run can reserve, but within the per-product maximum.
 const AMPLE_STOCK: u32 = 999_000_000;
 /// Maximum number of threads that create products.
-const CREATE_THREADS: usize = 16;
+const PRODUCT_CREATION_THREADS_MAX: usize = 16;
 
 /// A running server or local cluster, started as one child process and stopped on drop.
-pub struct ServerProcess {
+pub struct RunningServer {
     pub addresses: Vec<SocketAddr>,
     pub pids: Vec<i32>,
     uses_tls: bool,
@@ -47,42 +47,42 @@ pub fn http_client() -> reqwest::blocking::Client {
     reqwest::blocking::Client::builder().tls_certs_only([]).no_proxy().build().unwrap()
 }
 
-impl ServerProcess {
+impl RunningServer {
     /// Starts a three-node cluster with `flashsale up`, passing `settings` as environment variables.
-    pub fn start_cluster(binary: &Path, settings: &[(&str, &str)]) -> ServerProcess {
-        ServerProcess::start_cluster_with_flags(binary, &[], settings)
+    pub fn start_cluster(binary: &Path, settings: &[(&str, &str)]) -> RunningServer {
+        RunningServer::start_cluster_with_flags(binary, &[], settings)
     }
 
-    /// Starts a cluster like [`ServerProcess::start_cluster`], with further `flags` for `flashsale up`.
+    /// Starts a cluster like [`RunningServer::start_cluster`], with further `flags` for `flashsale up`.
     pub fn start_cluster_with_flags(
         binary: &Path,
         flags: &[&str],
         settings: &[(&str, &str)],
-    ) -> ServerProcess {
+    ) -> RunningServer {
         let dir = tempfile::tempdir().unwrap();
         let mut command = Command::new(binary);
         command
-            .args(["up", "--http-port", &free_port().to_string(), "--data"])
+            .args(["up", "--http-port", &find_free_base_port().to_string(), "--data"])
             .arg(dir.path().join("cluster"));
         command.args(flags).envs(settings.iter().copied());
         if settings.iter().any(|(name, _)| name.starts_with("FLASHSALE__LIMITS__")) {
             // Without this flag, `flashsale up` applies no rate or connection limits to local clients.
             command.arg("--limits");
         }
-        ServerProcess::start(command, dir, None)
+        RunningServer::start(command, dir, None)
     }
 
     /// Starts the benchmark executable itself as a server, with `arguments`.
-    pub fn spawn_self(arguments: &[&OsStr], database: Option<DatabaseProcess>) -> ServerProcess {
+    pub fn spawn_self(arguments: &[&OsStr], database: Option<DatabaseProcess>) -> RunningServer {
         let mut command = Command::new(std::env::current_exe().unwrap());
         command.args(arguments);
-        ServerProcess::start(command, tempfile::tempdir().unwrap(), database)
+        RunningServer::start(command, tempfile::tempdir().unwrap(), database)
     }
 
-    fn start(mut command: Command, dir: TempDir, database: Option<DatabaseProcess>) -> ServerProcess {
+    fn start(mut command: Command, dir: TempDir, database: Option<DatabaseProcess>) -> RunningServer {
         command.stdout(Stdio::piped()).stderr(File::create(dir.path().join("stderr")).unwrap());
         let child = command.spawn().unwrap_or_else(|error| panic!("cannot run {command:?}: {error}"));
-        let mut server = ServerProcess {
+        let mut server = RunningServer {
             addresses: Vec::new(),
             pids: Vec::new(),
             uses_tls: false,
@@ -191,7 +191,7 @@ impl ServerProcess {
                 .unwrap();
         };
         std::thread::scope(|scope| {
-            for chunk in ids.chunks(ids.len().div_ceil(CREATE_THREADS)) {
+            for chunk in ids.chunks(ids.len().div_ceil(PRODUCT_CREATION_THREADS_MAX)) {
                 scope.spawn(|| chunk.iter().for_each(put));
             }
         });
@@ -228,7 +228,7 @@ impl DatabaseProcess {
     }
 }
 
-impl Drop for ServerProcess {
+impl Drop for RunningServer {
     fn drop(&mut self) {
         terminate(&mut self.child, Signal::TERM);
     }
@@ -248,7 +248,7 @@ fn terminate(child: &mut Child, signal: Signal) {
 }
 
 /// Returns a base port for `flashsale up`, which needs free ports at offsets 0-2, 1000-1002 and 2000.
-fn free_port() -> u16 {
+fn find_free_base_port() -> u16 {
     let bind_all = |first: u16| {
         [0, 1, 2, 1_000, 1_001, 1_002, 2_000].map(|offset| TcpListener::bind(("127.0.0.1", first + offset)))
     };

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use memchr::memmem;
 
-use crate::issuer::TokenIssuer;
+use crate::token_issuer::TokenIssuer;
 
 /// The width of the number in a buyer id or an idempotency key.
 pub(crate) const ID_DIGITS: usize = 12;
@@ -14,7 +14,7 @@ const BUYER_PLACEHOLDER: &str = "############";
 const KEY_PLACEHOLDER: &str = "%%%%%%%%%%%%";
 
 /// Sequence number that makes buyers and idempotency keys unique.
-static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
+static NEXT_ID_NUMBER: AtomicU64 = AtomicU64::new(0);
 
 /// What clients send, and how they connect. By default, each request is one attempt to reserve a unit for a
 /// new buyer, over plain HTTP with keep-alive. Every attempt has a new idempotency key.
@@ -58,7 +58,7 @@ impl RequestTemplate {
         let (token, is_jwt) = match &workload.credentials {
             Credentials::BuyerId => (None, false),
             Credentials::Service(token) => (Some(token.clone()), false),
-            Credentials::Jwt(issuer) => (Some(issuer.sign()), true),
+            Credentials::Jwt(issuer) => (Some(issuer.sign_token()), true),
         };
         if let Some(token) = &token {
             headers += &format!("authorization: Bearer {token}\r\n");
@@ -99,7 +99,7 @@ impl RequestTemplate {
     /// Overwrites the ids and the JWT for the next request. Returns `false` if the JWTs that were signed in
     /// advance are used up.
     pub(crate) fn advance(&mut self, workload: &Workload) -> bool {
-        if let (Some(issuer), Some(offset)) = (workload.issuer_of_new_buyers(), self.token_offset) {
+        if let (Some(issuer), Some(offset)) = (workload.per_request_token_issuer(), self.token_offset) {
             let Some(token) = issuer.take_presigned() else { return false };
             self.bytes[offset..offset + token.len()].copy_from_slice(token.as_bytes());
         }
@@ -125,12 +125,18 @@ impl Workload {
         if self.products.is_empty() {
             return vec!["sample"];
         }
-        let attempts = self.batch_size.unwrap_or(1);
-        self.products.iter().map(String::as_str).cycle().skip(client * attempts).take(attempts).collect()
+        let attempt_count = self.batch_size.unwrap_or(1);
+        self.products
+            .iter()
+            .map(String::as_str)
+            .cycle()
+            .skip(client * attempt_count)
+            .take(attempt_count)
+            .collect()
     }
 
     /// Returns the issuer if every request needs a new token.
-    pub(crate) fn issuer_of_new_buyers(&self) -> Option<&TokenIssuer> {
+    pub(crate) fn per_request_token_issuer(&self) -> Option<&TokenIssuer> {
         match &self.credentials {
             Credentials::Jwt(issuer) if !self.repeats_buyer => Some(issuer),
             _ => None,
@@ -163,7 +169,7 @@ impl StatusCounter {
     pub(crate) fn count(&self, response: &[u8]) -> (u64, u64) {
         let matching = match &self.batch_result_finder {
             _ if !response.starts_with(self.status_line.as_bytes()) => 0,
-            Some(result) => result.find_iter(response).count() as u64,
+            Some(finder) => finder.find_iter(response).count() as u64,
             None => 1,
         };
         (matching, self.attempts_per_request.abs_diff(matching))
@@ -171,7 +177,7 @@ impl StatusCounter {
 }
 
 pub(crate) fn next_id_number() -> u64 {
-    NEXT_NUMBER.fetch_add(1, Ordering::Relaxed)
+    NEXT_ID_NUMBER.fetch_add(1, Ordering::Relaxed)
 }
 
 /// Formats `value` as zero-padded decimal digits.
@@ -240,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn other_and_missing_results_are_unexpected() {
+    fn missing_batch_results_and_other_statuses_count_as_mismatches() {
         let counter = StatusCounter::new(&three_attempt_batch_workload(), 409);
         let results = r#"{"results":[{"status":409,"code":"sold_out"},{"status":503,"code":"overloaded"}]}"#;
         assert_eq!(counter.count(format!("HTTP/1.1 200 OK\r\n\r\n{results}").as_bytes()), (1, 2));

@@ -6,10 +6,10 @@ use crate::{Error, SizeLimits};
 
 /// Parses `text` with each separator in turn. Returns the first result whose header row matches a supported
 /// product file layout.
-pub(super) fn read(text: &str, limits: SizeLimits) -> Result<Sheet, Error> {
+pub(super) fn read_sheet(text: &str, limits: SizeLimits) -> Result<Sheet, Error> {
     let text = unify_line_breaks(text);
     for separator in *b",;\t|" {
-        let (bytes, unclosed_row) = normalize(&text, separator);
+        let (bytes, unclosed_row) = normalize_csv(&text, separator);
         let Some(sheet) = parse(&bytes, separator, limits)? else { continue };
         return match unclosed_row {
             None => Ok(sheet),
@@ -25,15 +25,15 @@ pub(crate) fn unify_line_breaks(text: &str) -> String {
     text.replace("\r\r\n", "\n").replace("\r\n", "\n").replace('\r', "\n")
 }
 
-/// Returns a CSV reader for `bytes`, which must come from [`normalize`].
-pub(crate) fn reader(bytes: &[u8], separator: u8) -> csv::Reader<&[u8]> {
+/// Returns a CSV reader for `bytes`, which must come from [`normalize_csv`].
+pub(crate) fn csv_reader(bytes: &[u8], separator: u8) -> csv::Reader<&[u8]> {
     csv::ReaderBuilder::new().delimiter(separator).has_headers(false).flexible(true).from_reader(bytes)
 }
 
 fn parse(bytes: &[u8], separator: u8, limits: SizeLimits) -> Result<Option<Sheet>, Error> {
     let mut builder = SheetBuilder::new(limits);
     let mut widths = std::collections::HashMap::new();
-    for (number, record) in (1..).zip(reader(bytes, separator).into_records()) {
+    for (number, record) in (1..).zip(csv_reader(bytes, separator).into_records()) {
         let record = record.map_err(|error| Error::Unreadable(error.to_string()))?;
         for (column, text) in record.iter().enumerate() {
             builder.push_cell(number, column, CellKind::Text, text)?;
@@ -79,7 +79,7 @@ fn parse(bytes: &[u8], separator: u8, limits: SizeLimits) -> Result<Option<Sheet
 /// - It lets an unclosed quote consume the following rows.
 ///
 /// Returns the fixed input and the number of the first row with an unclosed quote.
-pub(crate) fn normalize(text: &str, separator: u8) -> (Vec<u8>, Option<usize>) {
+pub(crate) fn normalize_csv(text: &str, separator: u8) -> (Vec<u8>, Option<usize>) {
     #[derive(Clone, Copy, PartialEq)]
     enum State {
         FieldStart,

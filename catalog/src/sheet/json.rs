@@ -12,7 +12,7 @@ use crate::{Error, SizeLimits, money};
 
 type Object = Map<String, Value>;
 
-pub(super) fn read(text: &str, limits: SizeLimits) -> Result<Sheet, Error> {
+pub(super) fn read_sheet(text: &str, limits: SizeLimits) -> Result<Sheet, Error> {
     let mut builder = SheetBuilder::new(limits);
     let mut columns = HashMap::new();
     if text.trim_start().starts_with('[') {
@@ -60,21 +60,21 @@ fn check_size(document: &str, limits: SizeLimits) -> Result<(), Error> {
         b',' => 1,
         _ => 0,
     });
-    if weights.sum::<usize>() > 2 * limits.cells { Err(Error::TooLarge(limits)) } else { Ok(()) }
+    if weights.sum::<usize>() > 2 * limits.cell_count { Err(Error::TooLarge(limits)) } else { Ok(()) }
 }
 
 fn add_row(
     builder: &mut SheetBuilder,
     columns: &mut HashMap<String, usize>,
-    row: usize,
+    row_number: usize,
     mut object: Object,
 ) -> Result<(), Error> {
     // `price` may be an object as in the HTTP API, whose `amount` is an integer in minor units. Tools such as
     // pandas write that integer as `1999.0`, so convert it back.
     if let Some(amount) = object.get_mut("price").and_then(|price| price.get_mut("amount"))
-        && let Some(Ok(whole)) = amount.to_string().strip_suffix(".0").map(str::parse::<u64>)
+        && let Some(Ok(integer_amount)) = amount.to_string().strip_suffix(".0").map(str::parse::<u64>)
     {
-        *amount = whole.into();
+        *amount = integer_amount.into();
     }
     let price = object.get("price").and_then(|price| Price::deserialize(price).ok());
     if let Some(price) = &price {
@@ -96,7 +96,7 @@ fn add_row(
                 "the file has more than {COLUMNS_MAX} different keys; remove unused ones"
             )));
         }
-        builder.push_cell(row, *columns.entry(key).or_insert(next_column), kind, &text)?;
+        builder.push_cell(row_number, *columns.entry(key).or_insert(next_column), kind, &text)?;
     }
     Ok(())
 }

@@ -19,7 +19,11 @@ pub(crate) const HEADER_SEARCH_ROWS: usize = 100;
 
 /// Decodes a file. The format is detected from the content, because uploads and pipes have no reliable file
 /// name.
-pub(crate) fn read(bytes: &[u8], options: &ParseOptions, report: &mut ImportReport) -> Result<Sheet, Error> {
+pub(crate) fn read_sheet(
+    bytes: &[u8],
+    options: &ParseOptions,
+    report: &mut ImportReport,
+) -> Result<Sheet, Error> {
     let limits = options.limits;
     if bytes.len() > limits.file_bytes {
         return Err(Error::TooLarge(limits));
@@ -36,11 +40,11 @@ pub(crate) fn read(bytes: &[u8], options: &ParseOptions, report: &mut ImportRepo
         let mut lines = text.lines().map(|line| line.trim_start_matches(|c| is_padding(c) || c == '['));
         let first_line = lines.find(|line| !line.is_empty() && !line.starts_with(['#', '/', '`']));
         let is_json = first_line.is_some_and(|line| line.starts_with('{'));
-        if is_json { json::read(&text, limits)? } else { delimited::read(&text, limits)? }
+        if is_json { json::read_sheet(&text, limits)? } else { delimited::read_sheet(&text, limits)? }
     };
     match sheet.rows.len() {
         0 => Err(Error::Empty),
-        count if count <= limits.rows => Ok(sheet),
+        count if count <= limits.row_count => Ok(sheet),
         _ => Err(Error::TooLarge(limits)),
     }
 }
@@ -67,14 +71,14 @@ impl SheetBuilder {
         if self.rows.last().is_none_or(|row| row.number != number) {
             self.rows.push(Row { number, ..Row::default() });
         }
-        let fits = self.rows.len() <= self.limits.rows + HEADER_SEARCH_ROWS;
+        let fits = self.rows.len() <= self.limits.row_count + HEADER_SEARCH_ROWS;
         self.rows.last_mut().filter(|_| fits).ok_or(Error::TooLarge(self.limits))
     }
 
     fn push_cell(&mut self, row: usize, column: usize, kind: CellKind, text: &str) -> Result<(), Error> {
         self.byte_count += text.len();
         let text = text.trim_matches(is_padding);
-        if self.byte_count > self.limits.expanded_bytes || self.cell_count >= self.limits.cells {
+        if self.byte_count > self.limits.expanded_bytes || self.cell_count >= self.limits.cell_count {
             return Err(Error::TooLarge(self.limits));
         }
         if !text.is_empty() || kind != CellKind::Text {
@@ -102,9 +106,9 @@ impl SheetBuilder {
 /// if there is one. Otherwise `label` names the encoding. Without either, the encoding is guessed.
 pub(crate) fn decode_text<'a>(
     bytes: &'a [u8],
-    label: Option<&str>,
+    encoding_label: Option<&str>,
 ) -> Result<(Cow<'a, str>, &'static str), Error> {
-    let encoding = match label {
+    let encoding = match encoding_label {
         Some(label) => Encoding::for_label(label.as_bytes()).ok_or_else(|| {
             Error::InvalidOption(format!("unknown encoding {label:?}; use a name such as windows-1252"))
         })?,
@@ -135,10 +139,10 @@ fn detect_encoding(bytes: &[u8]) -> &'static Encoding {
     }
     // Choose UTF-8 even if a few bytes are invalid, so that decoding reports the damage. A legacy code page
     // would accept the file and garble all its non-ASCII characters.
-    let (valid, invalid) = bytes.utf8_chunks().fold((0, 0), |(valid, invalid), chunk| {
+    let (valid_count, invalid_count) = bytes.utf8_chunks().fold((0, 0), |(valid, invalid), chunk| {
         (valid + chunk.valid().chars().filter(|c| !c.is_ascii()).count(), invalid + chunk.invalid().len())
     });
-    if valid >= invalid {
+    if valid_count >= invalid_count {
         return UTF_8;
     }
     let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);

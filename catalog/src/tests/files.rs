@@ -26,7 +26,7 @@ const JSON_LINES: &str = r#"{"sku": "a", "name": "A", "price": 1.25, "stock": 1,
 "#;
 
 #[test]
-fn shopify_variants_inherit_from_their_article() {
+fn shopify_variants_inherit_from_their_parent_product() {
     let old_header_plan = plan_import(SHOPIFY_CSV);
     let ids = json!([
         "trail-runner.41",
@@ -92,8 +92,8 @@ fn json_lines_accept_both_forms_of_a_price() {
 }
 
 #[test]
-fn workbooks_have_typed_cells() {
-    let texts = |texts: &str| {
+fn workbook_number_and_date_cells_are_imported_by_type() {
+    let text_cells = |texts: &str| {
         texts
             .split(' ')
             .map(|text| format!(r#"<c t="inlineStr"><is><t>{text}</t></is></c>"#))
@@ -103,9 +103,9 @@ fn workbooks_have_typed_cells() {
         r#"<row r="3">{}</row>
         <row r="4">{}<c><v>19.990000000000002</v></c><c><v>5</v></c><c s="1"><v>47849.416666666664</v></c></row>
         <row r="5">{}<c><f>C4*2</f></c></row><row r="1048576"><c r="XFD1048576"><v>1</v></c></row>"#,
-        texts("sku name price stock opens_at"),
-        texts("a A"),
-        texts("b B"),
+        text_cells("sku name price stock opens_at"),
+        text_cells("a A"),
+        text_cells("b B"),
     );
     let plan = plan_import(build_workbook(&["", &rows]));
     assert_eq!(planned_values(&plan, "/product/price/amount"), json!([1999]));
@@ -122,7 +122,7 @@ fn workbooks_have_typed_cells() {
 }
 
 #[test]
-fn separator_encoding_case_and_title_make_no_difference() {
+fn import_is_unaffected_by_separator_encoding_header_case_and_title_row() {
     let expected = planned_values(&plan_import("sku,name,price,stock\nGröße-M,Mütze,19.99,5"), "/product");
     assert_eq!(expected[0]["sku"], "Größe-M");
     for separator in [";", "\t", "|"] {
@@ -199,7 +199,7 @@ fn prices_are_exact_or_rejected() {
 }
 
 #[test]
-fn other_prices_or_option_resolve_ambiguous_separator() {
+fn ambiguous_decimal_separator_is_resolved_by_other_rows_or_explicit_option() {
     let file = "sku;name;price;stock\na;A;1.299;1.000\n";
     let explicit =
         try_plan_import(file, ParseOptions { decimal_separator: Some(','), ..euro_options() }, &[])
@@ -222,7 +222,7 @@ fn damaged_rows_and_files_are_rejected() {
         (file("a,\"A,1,1\nb,\"B\",1,1\n"), "row 2 has a quote"),
         ([file("a,Größe,1,1\n"), vec![0xff]].concat(), "line 3 is not valid UTF-8"),
         (file(""), "no product rows"),
-        (file(&"a\n".repeat(crate::SizeLimits::default().rows + 1)), "exceeds a limit"),
+        (file(&"a\n".repeat(crate::SizeLimits::default().row_count + 1)), "exceeds a limit"),
         (b"sku,price,Price\na,1,2".to_vec(), "same field"),
         (b"a,b\n1,2".to_vec(), "no header"),
     ] {
@@ -259,18 +259,18 @@ proptest! {
     }
 
     #[test]
-    fn ids_are_valid_and_distinct(prefix in "(x{60})?", keys in prop::collection::hash_set(prop::collection::vec("[aAä._ -]{1,3}", 1..4), 20)) {
+    fn derived_product_ids_are_valid_and_distinct(prefix in "(x{60})?", keys in prop::collection::hash_set(prop::collection::vec("[aAä._ -]{1,3}", 1..4), 20)) {
         let mut ids = std::collections::HashSet::new();
         for key in keys {
             let variant: Vec<_> = key[1..].iter().map(String::as_str).collect();
-            let id = crate::id::derive(&format!("{prefix}{}", key[0]), &variant);
+            let id = crate::id::derive_product_id(&format!("{prefix}{}", key[0]), &variant);
             prop_assert!(id.parse::<engine::ProductId>().is_ok() && ids.insert(id));
         }
     }
 }
 
 #[test]
-fn a_sheet_with_groups_is_plain_despite_a_regular_price() {
+fn regular_price_column_does_not_make_a_sheet_with_group_column_a_woocommerce_export() {
     assert_eq!(
         planned_values(&plan_import("sku,name,regular price,stock,group\ns,A,1,1,tee"), "/id"),
         json!(["tee.s"])
@@ -285,7 +285,7 @@ fn a_sheet_with_groups_is_plain_despite_a_regular_price() {
 }
 
 #[test]
-fn an_option_that_repeats_the_title_is_not_appended() {
+fn variant_option_equal_to_title_is_not_appended_to_product_name() {
     let file = "Handle,Title,Option1 Value,Variant Price,Variant Inventory Qty\nwrench,Wrench,Wrench,5,1";
     assert_eq!(planned_values(&plan_import(file), "/product/name"), json!(["Wrench"]));
 }

@@ -73,7 +73,7 @@ fn full_shard_rejects_new_products() {
 }
 
 #[test]
-fn only_filled_cells_change_and_stock_is_kept() {
+fn reimport_applies_only_filled_cells_and_keeps_stock() {
     let plan = plan_reimport(
         "sku,name,price,stock,metadata.Color\na,,600,99,red",
         "scheduled",
@@ -109,13 +109,13 @@ fn a_reimport_never_starts_a_sale() {
     }
     assert_warns(&plan_reimport("sku,opens_at\na,2032-01-01", "scheduled", euro_options()), "rescheduled");
 
-    let variant = |status| {
+    let new_variant_paused_values = |status| {
         planned_values(
             &plan_reimport("group,sku,name,price,stock\nshoe,b,B,1,1", status, euro_options()),
             "/product/paused",
         )
     };
-    assert_eq!(["scheduled", "open"].map(variant), [json!([true]), json!([null])]);
+    assert_eq!(["scheduled", "open"].map(new_variant_paused_values), [json!([true]), json!([null])]);
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn a_row_cannot_change_the_wrong_product() {
     assert_invalid(&plan_reimport(file, "archived", ParseOptions::default()), 2, "sku", "archived");
     assert_invalid(&plan_reimport(file, "open", euro_options()), 2, "currency", "priced in JPY");
     assert_invalid(&plan_reimport("id,sku\nshoe.a,b", "open", euro_options()), 2, "sku", "has the SKU");
-    let with_second = |status| {
+    let plan_with_duplicate_sku = |status| {
         try_plan_import(
             file,
             ParseOptions::default(),
@@ -150,8 +150,8 @@ fn a_row_cannot_change_the_wrong_product() {
         )
         .expect("a plan")
     };
-    assert_invalid(&with_second("open"), 2, "sku", "both have this SKU");
-    assert_eq!(planned_values(&with_second("archived"), "/id"), json!(["y"]));
+    assert_invalid(&plan_with_duplicate_sku("open"), 2, "sku", "both have this SKU");
+    assert_eq!(planned_values(&plan_with_duplicate_sku("archived"), "/id"), json!(["y"]));
 }
 
 #[test]

@@ -42,12 +42,12 @@ fn quicknet_constants_hash_to_its_published_chain_hash() {
 fn a_changed_chain_description_is_rejected() {
     let local: Value = serde_json::from_str(&LocalBeacon::new([1; 32], 100, 1).to_info_json()).expect("JSON");
     for (field, value, expected) in [
-        ("public_key", quicknet_info()["public_key"].clone(), BeaconError::Hash),
-        ("period", json!(2), BeaconError::Hash),
-        ("genesis_time", json!(101), BeaconError::Hash),
-        ("groupHash", json!("00".repeat(32)), BeaconError::Hash),
-        ("metadata", json!({ "beaconID": "default" }), BeaconError::Hash),
-        ("schemeID", json!("pedersen-bls-chained"), BeaconError::Scheme),
+        ("public_key", quicknet_info()["public_key"].clone(), BeaconError::HashMismatch),
+        ("period", json!(2), BeaconError::HashMismatch),
+        ("genesis_time", json!(101), BeaconError::HashMismatch),
+        ("groupHash", json!("00".repeat(32)), BeaconError::HashMismatch),
+        ("metadata", json!({ "beaconID": "default" }), BeaconError::HashMismatch),
+        ("schemeID", json!("pedersen-bls-chained"), BeaconError::UnsupportedScheme),
     ] {
         let mut info = local.clone();
         info[field] = value;
@@ -56,15 +56,15 @@ fn a_changed_chain_description_is_rejected() {
 }
 
 #[test]
-fn a_custom_chain_is_validated() {
+fn a_custom_chain_with_an_invalid_period_key_or_hash_is_rejected() {
     let BeaconChain { hash, public_key, .. } = BeaconChain::quicknet();
     let mut infinity = [0; 96];
     infinity[0] = 0xc0;
     assert!(BeaconChain::new([1; 32], public_key, 0, 1).is_ok());
-    assert_eq!(BeaconChain::new([1; 32], public_key, 0, 0), Err(BeaconError::Period));
-    assert_eq!(BeaconChain::new([1; 32], [7; 96], 0, 1), Err(BeaconError::PublicKey));
-    assert_eq!(BeaconChain::new([1; 32], infinity, 0, 1), Err(BeaconError::PublicKey));
-    assert_eq!(BeaconChain::new(hash, public_key, 0, 3), Err(BeaconError::Hash));
+    assert_eq!(BeaconChain::new([1; 32], public_key, 0, 0), Err(BeaconError::ZeroPeriod));
+    assert_eq!(BeaconChain::new([1; 32], [7; 96], 0, 1), Err(BeaconError::InvalidPublicKey));
+    assert_eq!(BeaconChain::new([1; 32], infinity, 0, 1), Err(BeaconError::InvalidPublicKey));
+    assert_eq!(BeaconChain::new(hash, public_key, 0, 3), Err(BeaconError::HashMismatch));
 }
 
 #[test]
@@ -83,7 +83,7 @@ fn round_1_is_due_at_genesis() {
 fn a_round_has_exactly_one_valid_signature() {
     let (chain, signature) = (BeaconChain::quicknet(), known_proof().signature.expect("a signature"));
     assert_eq!(chain.verify(123, &signature), Ok(()));
-    assert_eq!(chain.verify(124, &signature), Err(BeaconError::Signature { round: 124 }));
+    assert_eq!(chain.verify(124, &signature), Err(BeaconError::InvalidSignature { round: 124 }));
     for bit in 0..48 * 8 {
         let mut changed = signature;
         changed[bit / 8] ^= 1 << (bit % 8);
@@ -96,16 +96,16 @@ fn a_round_has_exactly_one_valid_signature() {
 }
 
 #[test]
-fn a_round_has_the_format_of_a_public_relay() {
+fn signed_round_json_and_path_match_public_drand_relays() {
     let signature = known_proof().signature.expect("a signature");
     let published = json!({
         "round": 123,
         "randomness": "fb8f7bc29bf24db51871ec8c79f3a1e4bd0557bc0dfcee9ed1d924e69d1c60dc",
         "signature": hex::encode(signature),
     });
-    let beacon = SignedRound { round: 123, signature };
-    assert_eq!(SignedRound::from_json(published.to_string().as_bytes()), Ok(beacon));
-    assert_eq!(serde_json::from_str::<Value>(&beacon.to_json()).expect("JSON"), published);
+    let signed_round = SignedRound { round: 123, signature };
+    assert_eq!(SignedRound::from_json(published.to_string().as_bytes()), Ok(signed_round));
+    assert_eq!(serde_json::from_str::<Value>(&signed_round.to_json()).expect("JSON"), published);
     assert_eq!(
         BeaconChain::quicknet().round_path(123),
         "/52db9ba70e0cc0f6eaf7803dd07447a1f5477735fd3f661792ba94600c84e971/public/123"

@@ -55,8 +55,8 @@ fn hexadecimal_may_have_either_case_a_prefix_and_whitespace() {
 }
 
 #[test]
-fn a_parse_error_names_the_value() {
-    let long = format!(r#""quantity": "{}""#, "é".repeat(10_000));
+fn a_parse_error_identifies_the_invalid_value() {
+    let oversized_field = format!(r#""quantity": "{}""#, "é".repeat(10_000));
     for (from, to, expected) in [
         (r#""version": 1"#, r#""version": 2"#, "this verifier reads version 1, found 2"),
         (r#""version": 1"#, r#""version": 1, "winners": []"#, "duplicate field `winners`"),
@@ -64,7 +64,7 @@ fn a_parse_error_names_the_value() {
         (r#""ticket": "0c"#, r#""ticket": ""#, "entries[0].ticket: expected 64 hexadecimal digits, found 62"),
         (r#""signature": "b"#, r#""signature": "x"#, "signature: expected 96 hexadecimal digits, found 'x'"),
         (r#""quantity": 3"#, r#""quantity": -3"#, "entries[5].quantity"),
-        (r#""quantity": 3"#, &long, "éé..."),
+        (r#""quantity": 3"#, &oversized_field, "éé..."),
         ("]\n}", "]}{}", "invalid JSON: trailing characters"),
     ] {
         let error =
@@ -81,7 +81,7 @@ proptest! {
     })]
 
     #[test]
-    fn an_edited_proof_is_rejected_or_means_the_same(
+    fn an_edited_proof_verifies_only_if_it_equals_the_original(
         edits in vec((any::<Index>(), 0..3usize, "[-0-9a-fA-Fx\"\\\\,:{}\\[\\] .é\\x00]{0,2}"), 1..3),
     ) {
         let mut json = KNOWN_PROOF_JSON.as_bytes().to_vec();

@@ -90,10 +90,10 @@ fn invalid_entries_are_rejected_even_if_they_were_committed_to() {
 
 #[test]
 fn wrong_winner_errors_name_the_ticket() {
-    let (won, loser) = (winners_mut(&mut known_proof()).clone(), known_proof().entries[1].ticket);
+    let (winners, loser) = (winners_mut(&mut known_proof()).clone(), known_proof().entries[1].ticket);
     assert_eq!(
         verify_error_after(|proof| winners_mut(proof).truncate(3)),
-        VerifyError::MissingWinner(won[3])
+        VerifyError::MissingWinner(winners[3])
     );
     assert_eq!(verify_error_after(|proof| winners_mut(proof).push(loser)), VerifyError::ExtraWinner(loser));
     assert_eq!(
@@ -101,15 +101,15 @@ fn wrong_winner_errors_name_the_ticket() {
         VerifyError::ExtraWinner([9; 32])
     );
     assert_eq!(
-        verify_error_after(|proof| winners_mut(proof).push(won[0])),
-        VerifyError::DuplicateWinner(won[0])
+        verify_error_after(|proof| winners_mut(proof).push(winners[0])),
+        VerifyError::DuplicateWinner(winners[0])
     );
     let swapped = verify_error_after(|proof| winners_mut(proof).swap(1, 2));
-    assert_eq!(swapped, VerifyError::WinnerOrder { position: 2, expected: won[1] });
+    assert_eq!(swapped, VerifyError::WinnerOrder { position: 2, expected: winners[1] });
 }
 
 #[test]
-fn only_a_saved_commitment_exposes_entries_changed_after_the_round() {
+fn removing_an_entry_and_recommitting_is_detected_only_with_a_saved_commitment_or_ticket() {
     let mut forged = known_proof();
     let options = VerifyOptions { ticket: None, commitment: Some(forged.commitment) };
     assert!(forged.verify(&BeaconChain::quicknet(), &options).expect("a valid proof").timing_checked);
@@ -137,7 +137,7 @@ fn a_late_commitment_fails_verification() {
 }
 
 #[test]
-fn a_proof_before_the_round_has_only_its_commitment_checked() {
+fn a_proof_without_winners_yet_has_only_its_commitment_checked() {
     let mut pending = Proof { signature: None, winners: None, ..known_proof() };
     assert_eq!(verify_with_quicknet(&pending).map_err(|error| error.code()), Err("not_drawn"));
     pending.entries.pop();

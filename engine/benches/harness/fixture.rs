@@ -34,13 +34,17 @@ pub(crate) struct ShardFixture {
 
 impl ShardFixture {
     /// Creates a shard whose products have the maximum stock and are paid for outside flashsale. An unpaid
-    /// reservation expires after `hold`.
-    pub(crate) fn new(hold: DurationMillis) -> ShardFixture {
-        ShardFixture::with_terms(limits::STOCK_MAX, hold, PaymentMode::External)
+    /// reservation expires after `hold_duration`.
+    pub(crate) fn new(hold_duration: DurationMillis) -> ShardFixture {
+        ShardFixture::with_terms(limits::STOCK_MAX, hold_duration, PaymentMode::External)
     }
 
     /// Creates a shard whose products have the given stock, hold duration and payment mode.
-    pub(crate) fn with_terms(stock: u64, hold: DurationMillis, payment: PaymentMode) -> ShardFixture {
+    pub(crate) fn with_terms(
+        stock: u64,
+        hold_duration: DurationMillis,
+        payment: PaymentMode,
+    ) -> ShardFixture {
         let mut fixture = ShardFixture {
             shard: Shard::new(SHARD),
             now: UnixMillis(START_MS),
@@ -50,7 +54,7 @@ impl ShardFixture {
             next_reservation_number: 0,
         };
         let init = Command::InitShard(InitShard { secret: [5; 16] });
-        let put = |product: &ProductId| put_product_command(product.clone(), stock, hold, payment);
+        let put = |product: &ProductId| put_product_command(product.clone(), stock, hold_duration, payment);
         let commands = [init].into_iter().chain(fixture.products.iter().map(put)).collect::<Vec<_>>();
         let batch = fixture.build_batch(commands.into_iter().map(Proposal::new).collect());
         fixture.apply(&batch);
@@ -147,10 +151,14 @@ impl ShardFixture {
         self.apply_expecting_success(&batch)
     }
 
-    /// Reserves one unit per new buyer until the fixture has built `live` reservation requests in total.
-    pub(crate) fn fill_with_holds(&mut self, live: u64, with_keys: bool) {
-        while self.next_reservation_number < live {
-            self.reserve(BATCH_SIZE.min(live - self.next_reservation_number), BuyerMix::New, with_keys);
+    /// Reserves one unit per new buyer until the fixture has built `total_count` reservation requests in total.
+    pub(crate) fn fill_with_holds(&mut self, total_count: u64, with_keys: bool) {
+        while self.next_reservation_number < total_count {
+            self.reserve(
+                BATCH_SIZE.min(total_count - self.next_reservation_number),
+                BuyerMix::New,
+                with_keys,
+            );
         }
     }
 }

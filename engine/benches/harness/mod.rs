@@ -8,9 +8,9 @@
 #![allow(dead_code, unused_imports, reason = "each benchmark uses only part of the harness")]
 
 pub(crate) mod fixture;
-pub(crate) mod queue;
 mod report;
 mod timing;
+pub(crate) mod waiting_lists;
 
 pub(crate) use fixture::{BuyerMix, DAY, SHARD, ShardFixture};
 pub(crate) use report::{Options, Reporter};

@@ -4,18 +4,18 @@
 use super::timing::Timing;
 
 pub(crate) struct Reporter {
-    bench: &'static str,
+    bench_name: &'static str,
     options: Options,
 }
 
 impl Reporter {
-    pub(crate) fn new(bench: &'static str, options: Options) -> Reporter {
-        Reporter { bench, options }
+    pub(crate) fn new(bench_name: &'static str, options: Options) -> Reporter {
+        Reporter { bench_name, options }
     }
 
     /// Prints the time per item and the items per second of CPU time.
-    pub(crate) fn print_per_item(&self, case: &str, timing: Timing, items: u64) {
-        let per_item = |nanos: u64| nanos as f64 / items as f64;
+    pub(crate) fn print_per_item(&self, case: &str, timing: Timing, item_count: u64) {
+        let per_item = |nanos: u64| nanos as f64 / item_count as f64;
         let rate = 1e9 / per_item(timing.cpu_nanos);
         self.print_figures(
             case,
@@ -28,8 +28,8 @@ impl Reporter {
     }
 
     /// Like [`Reporter::print_per_item`], for the median of several rounds.
-    pub(crate) fn print_median_per_item(&self, case: &str, rounds: &[Timing], items: u64) {
-        self.print_per_item(case, Timing::median(rounds), items);
+    pub(crate) fn print_median_per_item(&self, case: &str, rounds: &[Timing], item_count: u64) {
+        self.print_per_item(case, Timing::median(rounds), item_count);
     }
 
     pub(crate) fn print_duration(&self, case: &str, timing: Timing) {
@@ -51,8 +51,8 @@ impl Reporter {
         };
         let figures = figures.iter().map(figure).collect::<String>();
         match self.options.json {
-            true => println!("{{\"bench\":\"{}\",\"case\":\"{case}\"{figures}}}", self.bench),
-            false => println!("{:<10} {case:<44}{figures}", self.bench),
+            true => println!("{{\"bench\":\"{}\",\"case\":\"{case}\"{figures}}}", self.bench_name),
+            false => println!("{:<10} {case:<44}{figures}", self.bench_name),
         }
     }
 }

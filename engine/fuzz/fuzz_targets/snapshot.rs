@@ -7,6 +7,6 @@ mod entry;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     if let Some(shard) = entry::load_snapshot(bytes) {
-        entry::check_hash(&shard);
+        entry::check_state_hash(&shard);
     }
 });

@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn unused_extension_keeps_released_bytes() {
+    fn default_extension_adds_no_bytes() {
         for next_field in [0, 250, 255, 65_535, u64::MAX] {
             assert_eq!(encode(&(Extension(0_u8), next_field)), encode(&next_field));
             for value in [(Extension(0_u8), next_field), (Extension(255), next_field)] {

@@ -57,9 +57,9 @@ mod tests {
     use super::*;
     use crate::types::Stock;
 
-    fn lane_view(lane: u16, total: u64, net_exported_units: i64, other: LaneLink) -> LaneView {
+    fn lane_view(lane: u16, total: u64, net_exported_units: i64, link_to_other_lane: LaneLink) -> LaneView {
         let mut links = vec![LaneLink::default(); 2];
-        links[usize::from(1 - lane)] = other;
+        links[usize::from(1 - lane)] = link_to_other_lane;
         let stock = Stock { total, available: total, ..Stock::default() };
         LaneView { lane, stock, net_exported_units, terms_version: 1, stock_increase_count: 0, links }
     }
@@ -68,11 +68,13 @@ mod tests {
     fn check_accepts_only_lane_views_that_can_coexist() {
         let sent =
             |units_in_transit| LaneLink { last_sent_number: 1, units_in_transit, last_received_number: 0 };
-        let none = LaneLink::default();
+        let unused_link = LaneLink::default();
         let (before, sending, settled) =
-            (lane_view(0, 10, 0, none), lane_view(0, 6, 4, sent(4)), lane_view(0, 6, 4, sent(0)));
-        let (empty, received) =
-            (lane_view(1, 0, 0, none), lane_view(1, 4, -4, LaneLink { last_received_number: 1, ..none }));
+            (lane_view(0, 10, 0, unused_link), lane_view(0, 6, 4, sent(4)), lane_view(0, 6, 4, sent(0)));
+        let (empty, received) = (
+            lane_view(1, 0, 0, unused_link),
+            lane_view(1, 4, -4, LaneLink { last_received_number: 1, ..unused_link }),
+        );
         let check =
             |lanes: &[&LaneView]| check_consistent_cut(&lanes.iter().copied().cloned().collect::<Vec<_>>());
 
@@ -86,7 +88,7 @@ mod tests {
         assert_eq!(check(&[&empty]), Err(CutError::NewerTerms { lane: 1 }));
         let edited = LaneView { terms_version: 2, ..empty };
         assert_eq!(check(&[&before, &edited]), Err(CutError::NewerTerms { lane: 1 }));
-        let inflated = lane_view(1, 5, -5, LaneLink { last_received_number: 1, ..none });
+        let inflated = lane_view(1, 5, -5, LaneLink { last_received_number: 1, ..unused_link });
         assert_eq!(check(&[&settled, &inflated]), Err(CutError::TotalMismatch { counted: 11, total: 10 }));
     }
 }

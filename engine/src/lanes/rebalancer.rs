@@ -2,7 +2,7 @@
 
 use bincode::{Decode, Encode};
 
-use super::totals::{StockBound, bound_stock};
+use super::totals::{StockBound, compute_stock_bound};
 use crate::types::ProductId;
 use crate::types::lane::{LaneTransfer, LaneView};
 
@@ -60,7 +60,7 @@ impl Rebalancer {
         let mut stock_bound = None;
         if lanes.len() == views.len() {
             let current: Vec<LaneView> = lanes.iter().copied().cloned().collect();
-            stock_bound = bound_stock(&self.previous_views, &current);
+            stock_bound = compute_stock_bound(&self.previous_views, &current);
             self.previous_views = current;
         }
         RebalancePlan {
@@ -126,20 +126,20 @@ impl Rebalancer {
 /// each of `lanes`, and the units that remain.
 fn allocate_to_demands(lanes: &[&LaneView], demands: &[LaneDemand]) -> (Vec<u64>, u64) {
     let mut remaining = lanes.iter().map(|lane| lane.stock.available).fold(0, u64::saturating_add);
-    let (mut granted, mut extras) = (vec![0; lanes.len()], Vec::new());
+    let (mut granted, mut other_request_demands) = (vec![0; lanes.len()], Vec::new());
     for demand in demands {
         if let Some(index) = lanes.iter().position(|lane| lane.lane == demand.lane)
             && demand.first_request_units <= remaining
         {
             remaining -= demand.first_request_units;
             granted[index] += demand.first_request_units;
-            extras.push((demand.other_request_units, index));
+            other_request_demands.push((demand.other_request_units, index));
         }
     }
     // Smallest first, so that the larger demands share what the smaller ones leave.
-    extras.sort_unstable();
-    for (position, &(extra, index)) in extras.iter().enumerate() {
-        let units = extra.min(remaining / (extras.len() - position) as u64);
+    other_request_demands.sort_unstable();
+    for (position, &(extra, index)) in other_request_demands.iter().enumerate() {
+        let units = extra.min(remaining / (other_request_demands.len() - position) as u64);
         remaining -= units;
         granted[index] += units;
     }

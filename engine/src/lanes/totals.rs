@@ -37,7 +37,7 @@ impl StockBound {
 ///
 /// Comparing the sums of the two rounds would not be enough. Both rounds can miss a unit that is released in
 /// one lane just before a unit is reserved in another lane.
-pub(super) fn bound_stock(first: &[LaneView], second: &[LaneView]) -> Option<StockBound> {
+pub(super) fn compute_stock_bound(first: &[LaneView], second: &[LaneView]) -> Option<StockBound> {
     let is_unchanged =
         |(first, second): (&LaneView, &LaneView)| first.stock_increase_count == second.stock_increase_count;
     #[cfg(feature = "injected-bugs")]

@@ -13,15 +13,16 @@ use crate::types::{OrderId, ReservationId, UnixMillis};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct ListCursor {
     created_at: Reverse<UnixMillis>,
-    random: u64,
+    id_random_bits: u64,
 }
 
 impl ListCursor {
     /// The cursor that sorts before every record.
-    pub(super) const FIRST: ListCursor = ListCursor { created_at: Reverse(UnixMillis(u64::MAX)), random: 0 };
+    pub(super) const FIRST: ListCursor =
+        ListCursor { created_at: Reverse(UnixMillis(u64::MAX)), id_random_bits: 0 };
 
-    pub(crate) fn new(created_at: UnixMillis, random: u64) -> ListCursor {
-        ListCursor { created_at: Reverse(created_at), random }
+    pub(crate) fn new(created_at: UnixMillis, id_random_bits: u64) -> ListCursor {
+        ListCursor { created_at: Reverse(created_at), id_random_bits }
     }
 
     pub fn of_reservation(reservation: &ReservationView) -> ListCursor {
@@ -57,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn newest_sorts_first() {
+    fn cursor_of_newest_record_sorts_first() {
         let cursor = |millis, random| ListCursor::new(UnixMillis(millis), random);
         assert!(
             [ListCursor::FIRST, cursor(300, 1), cursor(200, 3), cursor(200, 9), cursor(0, 0)].is_sorted()

@@ -62,12 +62,13 @@ impl RecordIndex {
                 (&self.by_product, product_slots.get(id).copied().into_iter().collect())
             }
             ListFilter { group: Some(group), .. } => {
-                (&self.by_product, group.members(product_slots, None).copied().collect())
+                (&self.by_product, group.products_in(product_slots, None).copied().collect())
             }
             _ => (&self.by_product, self.products_with_records()),
         };
         let status = filter.status.map(T::status_code);
-        let buckets = owners.into_iter().flat_map(move |owner| BucketKey::matching(owner, status));
+        let buckets =
+            owners.into_iter().flat_map(move |owner| BucketKey::for_owner_and_status(owner, status));
         buckets.map(move |bucket| scan_bucket(entries, bucket, after))
     }
 
@@ -148,7 +149,7 @@ impl BucketKey {
     }
 
     /// Returns the owner's bucket for `status`, or its buckets for all statuses.
-    fn matching(owner: u32, status: Option<u8>) -> impl Iterator<Item = BucketKey> {
+    fn for_owner_and_status(owner: u32, status: Option<u8>) -> impl Iterator<Item = BucketKey> {
         let statuses = status.map_or(0..1 << STATUS_BITS, |status| status..status + 1);
         statuses.map(move |status| BucketKey::new(owner, status))
     }

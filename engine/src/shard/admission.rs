@@ -2,7 +2,7 @@
 //! [`Shard::apply`].
 
 use super::Shard;
-use super::commands::attempt::{self, Availability};
+use super::commands::reservation_checks::{self, Availability};
 use crate::state::StorageSlot;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind};
 use crate::types::command::{Command, ReservationAttempt};
@@ -30,17 +30,17 @@ impl Shard {
     /// Checks a request to reserve or purchase against the applied state. Returns the available stock and how
     /// much more the buyer may reserve. `has_key` is true if the request has an idempotency key that is not
     /// recorded yet.
-    pub fn check_attempt<'a>(
+    pub fn check_reservation_attempt<'a>(
         &self,
         attempt: impl Into<ReservationAttempt<'a>>,
         has_key: bool,
     ) -> Result<Availability, Refusal> {
         let attempt = attempt.into();
         let secret = self.secret.as_ref().ok_or(Refusal::NotReady)?;
-        let buyer = attempt::find_buyer(self, secret, attempt.reserve, None);
+        let buyer = reservation_checks::find_buyer(self, secret, attempt.reserve, None);
         self.check_buyer_key_limit(has_key, buyer.slot)?;
-        let product = attempt::find_product(self, secret, &attempt)?;
-        attempt::check_reservable(self, &attempt, product, buyer)
+        let product = reservation_checks::find_product(self, secret, &attempt)?;
+        reservation_checks::check_reservable(self, &attempt, product, buyer)
     }
 
     /// Refuses a new idempotency key if the buyer already has the maximum number of recorded keys.
@@ -92,11 +92,11 @@ impl Shard {
             self.timers.retained_slots().map(|slot| (self.reservations.at(slot).retained_until(), 1));
         let purge_times = time_when_count_reaches(purge_times.take_while(is_due), max_timers);
         let key_expiries = self.idempotency.nth_expiry(max_timers.saturating_sub(1));
-        let recheck_ends = time_when_count_reaches(
+        let refund_poll_expiries = time_when_count_reaches(
             self.pending_tasks.refund_poll_expiries().map(|time| (time, 1)).take_while(is_due),
             max_timers,
         );
-        [timeouts, sale_changes, purge_times, key_expiries, recheck_ends]
+        [timeouts, sale_changes, purge_times, key_expiries, refund_poll_expiries]
             .into_iter()
             .flatten()
             .fold(now, UnixMillis::min)
@@ -158,9 +158,9 @@ impl Shard {
                 is_payable.then(|| reservation.expires_at.after(PROVIDER_PAYMENT_GRACE))?.since(now)
             }
             PaymentStart::Purchase(purchase) => {
-                self.check_attempt(command.reservation_attempt()?, has_key).ok()?;
-                let hold = self.product(&purchase.reserve.product)?.terms.hold_duration;
-                DurationMillis(hold.0.saturating_add(PROVIDER_PAYMENT_GRACE.0))
+                self.check_reservation_attempt(command.reservation_attempt()?, has_key).ok()?;
+                let hold_duration = self.product(&purchase.reserve.product)?.terms.hold_duration;
+                DurationMillis(hold_duration.0.saturating_add(PROVIDER_PAYMENT_GRACE.0))
             }
         };
         Some((payment.account(), remaining))
@@ -170,11 +170,11 @@ impl Shard {
 /// Adds up the counts of the `(time, count)` pairs in order, and returns the time at which the sum reaches
 /// `max`.
 fn time_when_count_reaches(
-    instants: impl Iterator<Item = (UnixMillis, usize)>,
+    counts_by_time: impl Iterator<Item = (UnixMillis, usize)>,
     max: usize,
 ) -> Option<UnixMillis> {
     let mut total = 0_usize;
-    let mut instants = instants.take(max.max(1));
+    let mut instants = counts_by_time.take(max.max(1));
     instants.find_map(|(time, count)| {
         total = total.saturating_add(count);
         (total >= max).then_some(time)

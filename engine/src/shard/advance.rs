@@ -31,7 +31,7 @@ impl Shard {
     /// A succeeded refund can still fail at the buyer's bank, so the payment provider is polled about it for
     /// a limited period. This method stops the polling for the refunds whose period has ended.
     fn expire_refund_rechecks(&mut self) {
-        while let Some(reservation) = self.pending_tasks.pop_expired(self.now) {
+        while let Some(reservation) = self.pending_tasks.pop_expired_refund_poll(self.now) {
             if let Some(saga) = self.sagas.find(reservation) {
                 self.pending_tasks.update_saga(reservation, saga.is_open(self.now));
             }
@@ -48,7 +48,7 @@ impl Shard {
             self.release_idempotency_record(&record);
         }
         loop {
-            let due = self.next_purgeable();
+            let due = self.next_purgeable_reservations();
             if due.is_empty() {
                 return;
             }
@@ -61,7 +61,7 @@ impl Shard {
     }
 
     /// Returns up to [`PREFETCH_WINDOW`] reservations whose retention period has ended.
-    fn next_purgeable(&self) -> SmallVec<[StorageSlot; PREFETCH_WINDOW]> {
+    fn next_purgeable_reservations(&self) -> SmallVec<[StorageSlot; PREFETCH_WINDOW]> {
         let is_due = |&slot: &StorageSlot| self.reservations.at(slot).retained_until() <= self.now;
         self.timers.retained_slots().take(PREFETCH_WINDOW).take_while(is_due).collect()
     }
@@ -90,7 +90,7 @@ impl ApplyContext<'_> {
             self.shard.prefetch_timeouts(due.iter().map(|&(_, slot)| slot));
             due.iter().for_each(|&(_, slot)| self.fire_timer(due_at, slot));
         }
-        self.shard.timers.clear(due_at);
+        self.shard.timers.clear_deadline(due_at);
     }
 
     /// Expires a reservation. If a card payment for it is in progress, the payment saga handles the timeout

@@ -14,7 +14,7 @@ impl Shard {
     }
 
     pub fn erased_buyers(&self) -> ErasedBuyers {
-        ErasedBuyers { secret: self.secret.unwrap_or_default(), tombstones: self.tombstones.clone() }
+        ErasedBuyers { secret: self.secret.unwrap_or_default(), tombstones: self.erasure_tombstones.clone() }
     }
 
     /// Returns the number of orders in memory.
@@ -29,11 +29,11 @@ impl Shard {
     }
 
     /// Returns whether a finished sale still has orders in memory. A sale is finished if its product was
-    /// archived at or before `archived_by`, has no held units and is not frozen by an invariant violation.
+    /// archived at or before `cutoff`, has no held units and is not frozen by an invariant violation.
     /// Cost: O(products).
-    pub fn has_finished_sales(&self, archived_by: UnixMillis) -> bool {
+    pub fn has_finished_sales(&self, cutoff: UnixMillis) -> bool {
         let mut products = self.orders.products().map(|slot| self.products.at(slot));
-        products.any(|product| product.is_sale_finished(archived_by))
+        products.any(|product| product.is_sale_finished(cutoff))
     }
 
     /// Returns the next time at which cleanup is due. Cleanup purges reservations, idempotency records, and

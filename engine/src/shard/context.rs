@@ -153,7 +153,7 @@ impl<'a> ApplyContext<'a> {
     /// Stores the result under the command's idempotency key, unless the buyer has too many keys. At that
     /// limit, only `Cancel`, `Confirm`, `AbandonCheckout` and `AbandonPayment` can succeed. These commands
     /// are safe without a record, because a retry finds the reservation already changed.
-    pub(crate) fn record_result(&mut self, done: &CommandSuccess, target: IdempotencyTarget) {
+    pub(crate) fn record_result(&mut self, success: &CommandSuccess, target: IdempotencyTarget) {
         let Some(key) = self.idempotency_key else { return };
         let (owner, subject) = match target {
             IdempotencyTarget::Reservation(slot) => (self.shard.reservations.at(slot).buyer, slot),
@@ -169,9 +169,9 @@ impl<'a> ApplyContext<'a> {
         if let IdempotencyTarget::Reservation(slot) = target {
             self.extend_retention(slot);
         }
-        let kind = result_kind(done);
+        let kind = result_kind(success);
         let subject = if kind == ResultKind::Stored {
-            self.shard.idempotency.store_result(done.clone())
+            self.shard.idempotency.store_result(success.clone())
         } else {
             subject
         };
@@ -193,8 +193,8 @@ impl<'a> ApplyContext<'a> {
     }
 }
 
-fn result_kind(done: &CommandSuccess) -> ResultKind {
-    match done {
+fn result_kind(success: &CommandSuccess) -> ResultKind {
+    match success {
         CommandSuccess::Internal
         | CommandSuccess::Product { .. }
         | CommandSuccess::Adjusted(_)

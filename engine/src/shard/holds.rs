@@ -67,21 +67,21 @@ impl ApplyContext<'_> {
 
     /// Returns the result to store for a command that leaves the reservation `Held` or `Paying`.
     ///
-    /// Normally the result is `done`, from which a retry rebuilds the response. That rebuild uses the hold's
+    /// Normally the result is `compact_result`, from which a retry rebuilds the response. That rebuild uses the hold's
     /// values before any edit, so an edited hold gets its complete current view as the result instead.
     pub(crate) fn live_hold_result(
         &self,
         slot: StorageSlot,
-        done: CommandSuccess,
+        compact_result: CommandSuccess,
     ) -> (CommandSuccess, IdempotencyTarget) {
         match self.shard.reservations.at(slot).original_hold() {
-            Some(_) => self.stored_hold_result(slot),
-            None => (done, IdempotencyTarget::Reservation(slot)),
+            Some(_) => self.full_view_result(slot),
+            None => (compact_result, IdempotencyTarget::Reservation(slot)),
         }
     }
 
     /// Returns the reservation's current view as a command's result.
-    pub(crate) fn stored_hold_result(&self, slot: StorageSlot) -> (CommandSuccess, IdempotencyTarget) {
+    pub(crate) fn full_view_result(&self, slot: StorageSlot) -> (CommandSuccess, IdempotencyTarget) {
         (
             CommandSuccess::Reservation(Box::new(self.shard.reservation_view(slot))),
             IdempotencyTarget::Reservation(slot),

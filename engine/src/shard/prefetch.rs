@@ -15,7 +15,7 @@ use crate::types::{CommandSuccess, IdempotencyFingerprint, OrderId, Outcome, Res
 /// Minimum number of buyers for prefetching. Smaller states fit in the CPU caches and gain nothing.
 const PREFETCH_BUYERS_MIN: usize = 16_384;
 
-type Slots = SmallVec<[StorageSlot; PREFETCH_WINDOW]>;
+type StorageSlots = SmallVec<[StorageSlot; PREFETCH_WINDOW]>;
 /// The hash of the buyer id in each prefetched command, or `None` if the command is not a reservation
 /// request.
 pub(super) type BuyerHashes = [Option<u64>; PREFETCH_WINDOW];
@@ -57,11 +57,11 @@ impl Shard {
         );
         self.orders.prefetch(commands.clone().filter_map(created_order));
         self.idempotency.prefetch(key_scopes);
-        let buyers: Slots = buyers.filter_map(|hash| self.buyers.prefetch_record(hash)).collect();
-        let reservations: Slots = commands
+        let buyers: StorageSlots = buyers.filter_map(|hash| self.buyers.prefetch_record(hash)).collect();
+        let reservations: StorageSlots = commands
             .filter_map(|command| self.reservations.prefetch_record(referenced_reservation(command)?))
             .collect();
-        buyers.iter().for_each(|&buyer| self.buyers.prefetch_referenced(buyer));
+        buyers.iter().for_each(|&buyer| self.buyers.prefetch_id_and_reservations(buyer));
         reservations.iter().for_each(|&slot| self.prefetch_timer_and_buyer(slot));
         buyer_hashes
     }
@@ -93,12 +93,12 @@ impl Shard {
         self.reservations.prefetch(reservations.map(|reservation| reservation.id));
         buyers.clone().for_each(|buyer| self.buyers.prefetch_counters(buyer));
         self.buyers.prefetch(buyers.clone().map(|buyer| self.buyers.hash(buyer)));
-        buyers.for_each(|buyer| self.buyers.prefetch_referenced(buyer));
+        buyers.for_each(|buyer| self.buyers.prefetch_id_and_reservations(buyer));
     }
 
     fn prefetch_timer_and_buyer(&self, slot: StorageSlot) {
         self.timers.prefetch(slot);
-        self.buyers.prefetch_referenced(self.reservations.at(slot).buyer);
+        self.buyers.prefetch_id_and_reservations(self.reservations.at(slot).buyer);
     }
 }
 
@@ -119,7 +119,7 @@ fn referenced_reservation(command: &Command) -> Option<ReservationId> {
         Command::Cancel(cancel) => Some(cancel.reservation),
         Command::Checkout(checkout) => Some(checkout.reservation),
         Command::Confirm(confirm) => Some(confirm.reservation),
-        Command::AbandonCheckout(release) => Some(release.reservation),
+        Command::AbandonCheckout(abandon) => Some(abandon.reservation),
         Command::Pay(pay) => Some(pay.reservation),
         Command::ReportTask(report) => Some(report.reservation),
         _ => None,

@@ -18,7 +18,7 @@ use crate::types::{AccountName, ReservationId, UnixMillis};
 impl Shard {
     /// Returns the key under which a buyer's units of `product` are counted against the per-buyer limits.
     pub(crate) fn usage_key(&self, product: StorageSlot) -> UsageKey {
-        UsageKey { group: self.products.at(product).group, product }
+        UsageKey { group: self.products.at(product).group_number, product }
     }
 
     pub(crate) fn add_reservation(&mut self, reservation: Reservation) -> StorageSlot {
@@ -79,7 +79,7 @@ impl Shard {
     fn index_saga_tasks(&mut self, reservation: ReservationId) {
         let Some(saga) = self.sagas.find(reservation) else { return };
         self.pending_tasks.update_saga(reservation, saga.is_open(self.now));
-        let expiries = saga.open_until().filter(|until| *until != UnixMillis::NEVER);
+        let expiries = saga.open_until_times().filter(|until| *until != UnixMillis::NEVER);
         expiries.for_each(|until| self.pending_tasks.add_refund_poll_expiry(reservation, until));
     }
 
@@ -123,15 +123,19 @@ impl Shard {
 
     pub(crate) fn change_order(&mut self, slot: StorageSlot, change: impl FnOnce(&mut Order)) {
         let old_digest = self.order_digest(self.orders.at(slot));
-        let old_sync = self.orders.at(slot).pending_sync();
+        let old_sync = self.orders.at(slot).pending_sync_request();
         self.stats.remove_order(self.orders.at(slot));
         self.orders.change(slot, change);
         self.stats.add_order(self.orders.at(slot));
         let new_digest = self.order_digest(self.orders.at(slot));
         self.digest.replace(old_digest, new_digest);
         let order = self.orders.at(slot);
-        if old_sync.or(order.pending_sync()).is_some() {
-            self.pending_tasks.update_sync(order.reservation, slot, order.pending_sync().is_some());
+        if old_sync.or(order.pending_sync_request()).is_some() {
+            self.pending_tasks.update_order_sync(
+                order.reservation,
+                slot,
+                order.pending_sync_request().is_some(),
+            );
         }
     }
 
@@ -185,8 +189,8 @@ impl Shard {
 
     /// Replaces the opaque compare-and-set value that the shard stores on behalf of the `node` crate.
     pub(crate) fn set_cas_value(&mut self, cas_value: CasRegister) {
-        self.digest.replace(cas_value_digest(&self.cas_value), cas_value_digest(&cas_value));
-        self.cas_value = cas_value;
+        self.digest.replace(cas_value_digest(&self.cas_register), cas_value_digest(&cas_value));
+        self.cas_register = cas_value;
     }
 
     pub(crate) fn add_refund(&mut self, refund: Refund) -> StorageSlot {

@@ -14,9 +14,9 @@ use crate::types::{
 impl Shard {
     /// Builds the response to a command. The response shows the reservation or other record as the command
     /// left it, even if the record has changed since.
-    pub fn response(&self, done: &CommandSuccess) -> ShardResponse {
+    pub fn response(&self, success: &CommandSuccess) -> ShardResponse {
         let reservation = |id: &ReservationId, status| self.reservation_response(*id, status, |_, _| None);
-        match done {
+        match success {
             CommandSuccess::Internal => ShardResponse::Empty,
             CommandSuccess::Product { created, product } => ShardResponse::Product(product.clone(), *created),
             CommandSuccess::Adjusted(adjustment) => ShardResponse::Adjustment(adjustment.clone()),
@@ -112,7 +112,7 @@ impl Shard {
                 Some(ShardResponse::WaitingLists(Box::new(self.group_waiting_lists(group)?)))
             }
             Query::Entry(name, buyer) => Some(ShardResponse::Entry(Box::new(self.buyer_entry(name, buyer)?))),
-            Query::CasRegister => Some(ShardResponse::CasRegister(Box::new(self.cas_value.clone()))),
+            Query::CasRegister => Some(ShardResponse::CasRegister(Box::new(self.cas_register.clone()))),
             Query::Lane(product) => self.lane_view(product).map(Box::new).map(ShardResponse::Lane),
             Query::LaneTerms(product) => self.lane_terms(product).map(Box::new).map(ShardResponse::LaneTerms),
             Query::CanErase(buyer) => {

@@ -158,7 +158,7 @@ fn assert_freezes(mut shard: Shard, command: Command) -> Shard {
 }
 
 #[test]
-fn inconsistent_stock_freezes_on_any_movement() {
+fn any_stock_change_freezes_product_with_inconsistent_stock() {
     for command in [reserve(9), cancel(1), confirm(1), confirm(3), refund(4), adjust_stock(-1)] {
         let mut shard = external_payment_shard();
         stock_mut(&mut shard).total += 1;
@@ -195,7 +195,7 @@ fn hold_without_timer_freezes_product() {
 }
 
 #[test]
-fn hold_with_order_freezes_product() {
+fn unpaid_reservation_with_an_order_freezes_product() {
     let mut shard = external_payment_shard();
     let slot = reservation_slot(&shard, 3);
     shard.reservations.at_mut(slot).order = 0;
@@ -301,10 +301,10 @@ fn is_cancelling(tasks: &[PaymentTask]) -> bool {
 
 /// Corrupts the stock and applies `command` at `now`. Asserts that the product freezes, the stock is
 /// unchanged, and the payment tasks of the given reservation satisfy `is_expected`.
-fn assert_freezes_and_continues(
+fn assert_freezes_with_payment_tasks(
     now: UnixMillis,
     command: Option<Command>,
-    number: u64,
+    reservation_number: u64,
     is_expected: fn(&[PaymentTask]) -> bool,
 ) {
     let mut shard = provider_payment_shard();
@@ -314,16 +314,16 @@ fn assert_freezes_and_continues(
     assert_eq!(shard.state_hash(), shard.recompute_state_hash());
     assert_eq!(product_status(&shard), ProductStatus::Frozen);
     assert_eq!(Stock { version: 0, ..before }, Stock { version: 0, ..*stock_mut(&mut shard) });
-    let tasks = shard.payment_tasks_of(reservation_id(number)).tasks;
+    let tasks = shard.payment_tasks_of(reservation_id(reservation_number)).tasks;
     assert!(is_expected(&tasks), "{tasks:?}");
 }
 
 #[test]
 fn authorization_is_undone_on_inconsistent_stock() {
     let authorized = task_report(1, ProviderResult::Authorized { capture_before: None });
-    assert_freezes_and_continues(START_TIME, Some(authorized), 1, is_cancelling);
+    assert_freezes_with_payment_tasks(START_TIME, Some(authorized), 1, is_cancelling);
     let captured = task_report(1, ProviderResult::Captured);
-    assert_freezes_and_continues(START_TIME, Some(captured), 1, |tasks| {
+    assert_freezes_with_payment_tasks(START_TIME, Some(captured), 1, |tasks| {
         matches!(tasks, [PaymentTask { step: PaymentTaskStep::Compensate { .. }, .. }])
     });
 }
@@ -331,11 +331,11 @@ fn authorization_is_undone_on_inconsistent_stock() {
 #[test]
 fn payment_results_are_recorded_on_inconsistent_stock() {
     let failed = task_report(3, ProviderResult::CaptureFailed(parse_text("expired")));
-    assert_freezes_and_continues(START_TIME, Some(failed), 3, is_cancelling);
+    assert_freezes_with_payment_tasks(START_TIME, Some(failed), 3, is_cancelling);
     let succeeded = task_report(4, ProviderResult::RefundSucceeded(RefundId::new(ShardId(0), 0, 4)));
-    assert_freezes_and_continues(START_TIME, Some(succeeded), 4, <[PaymentTask]>::is_empty);
+    assert_freezes_with_payment_tasks(START_TIME, Some(succeeded), 4, <[PaymentTask]>::is_empty);
     let release_by = START_TIME.after(HOLD_DURATION).after(crate::limits::PROVIDER_PAYMENT_GRACE);
-    assert_freezes_and_continues(release_by, None, 1, is_cancelling);
+    assert_freezes_with_payment_tasks(release_by, None, 1, is_cancelling);
 }
 
 #[test]
@@ -354,7 +354,7 @@ fn payment_without_timer_creates_no_order() {
 }
 
 #[test]
-fn saga_update_keeps_retention_of_final_reservation() {
+fn capture_does_not_change_retention_time_of_paid_reservation() {
     let mut shard = provider_payment_shard();
     let slot = reservation_slot(&shard, 3);
     let retained_until = shard.reservations.at(slot).retained_until();

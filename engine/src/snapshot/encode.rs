@@ -34,7 +34,7 @@ impl StateSnapshot {
             stored_results: self.stored_results.ranks(),
         });
         let lanes = sparse_sections(&self.products, 8, &ranks, SnapshotSection::Lanes, RankMaps::lane_row);
-        let charges = sparse_sections(
+        let provider_payments = sparse_sections(
             &self.orders,
             16,
             &ranks,
@@ -61,10 +61,11 @@ impl StateSnapshot {
         let cursors: Vec<_> = self.provider_cursors.clone().into_iter().collect();
         let (header, footer) =
             (SnapshotSection::Header(self.header()), SnapshotSection::Footer(self.footer()));
-        let results = sections(self.stored_results, 8, &ranks, SnapshotSection::StoredResults, |_, done| {
-            CommandSuccess::clone(done)
-        });
-        let idempotency = sections(
+        let results =
+            record_sections(self.stored_results, 8, &ranks, SnapshotSection::StoredResults, |_, result| {
+                CommandSuccess::clone(result)
+            });
+        let idempotency = record_sections(
             self.idempotency_records,
             40,
             &ranks,
@@ -72,22 +73,24 @@ impl StateSnapshot {
             RankMaps::idempotency_row,
         );
         iter::once(header)
-            .chain(sections(self.products, 8, &ranks, SnapshotSection::Products, |_, product| {
+            .chain(record_sections(self.products, 8, &ranks, SnapshotSection::Products, |_, product| {
                 rows::product_row(product)
             }))
             .chain(lanes)
-            .chain(sections(self.buyers, 96, &ranks, SnapshotSection::Buyers, |_, buyer| buyer.clone()))
-            .chain(sections(self.sagas, 2, &ranks, SnapshotSection::Sagas, |_, saga| saga.clone()))
-            .chain(sections(
+            .chain(record_sections(self.buyers, 96, &ranks, SnapshotSection::Buyers, |_, buyer| {
+                buyer.clone()
+            }))
+            .chain(record_sections(self.sagas, 2, &ranks, SnapshotSection::Sagas, |_, saga| saga.clone()))
+            .chain(record_sections(
                 self.reservations,
                 24,
                 &ranks,
                 SnapshotSection::Reservations,
                 RankMaps::reservation_row,
             ))
-            .chain(sections(self.orders, 16, &ranks, SnapshotSection::Orders, RankMaps::order_row))
-            .chain(charges)
-            .chain(sections(self.refunds, 48, &ranks, SnapshotSection::Refunds, RankMaps::refund_row))
+            .chain(record_sections(self.orders, 16, &ranks, SnapshotSection::Orders, RankMaps::order_row))
+            .chain(provider_payments)
+            .chain(record_sections(self.refunds, 48, &ranks, SnapshotSection::Refunds, RankMaps::refund_row))
             .chain(provider_refunds)
             .chain(results)
             .chain(idempotency.filter(|_| includes_idempotency_records()))
@@ -102,10 +105,14 @@ impl StateSnapshot {
                 (self.waiting_lists.next_list_id > 0)
                     .then_some(SnapshotSection::NextWaitingList(self.waiting_lists.next_list_id)),
             )
-            .chain(sections(self.waiting_lists.lists, 1, &ranks, SnapshotSection::WaitingLists, |_, list| {
-                list.clone()
-            }))
-            .chain(sections(
+            .chain(record_sections(
+                self.waiting_lists.lists,
+                1,
+                &ranks,
+                SnapshotSection::WaitingLists,
+                |_, list| list.clone(),
+            ))
+            .chain(record_sections(
                 self.waiting_lists.entries,
                 32,
                 &ranks,
@@ -170,14 +177,14 @@ impl StateSnapshot {
     }
 }
 
-/// Splits the records of one kind into sections of `pages_per_section` storage pages each. `row` converts a
+/// Splits the records of one kind into sections of `pages_per_section` storage pages each. `to_row` converts a
 /// record to its stored form, and `section` wraps the rows.
-fn sections<T, Row, F: Fn(&RankMaps, &T) -> Row>(
+fn record_sections<T, Row, F: Fn(&RankMaps, &T) -> Row>(
     records: SlabSnapshot<T>,
     pages_per_section: usize,
     ranks: &Arc<RankMaps>,
-    section: fn(Vec<Row>) -> SnapshotSection,
-    row: F,
+    to_section: fn(Vec<Row>) -> SnapshotSection,
+    to_row: F,
 ) -> impl Iterator<Item = SnapshotSection> + use<T, Row, F> {
     let ranks = Arc::clone(ranks);
     let mut remaining = records.pages.into_pages();
@@ -187,17 +194,17 @@ fn sections<T, Row, F: Fn(&RankMaps, &T) -> Row>(
     })
     .map(move |pages| {
         let records = pages.iter().flat_map(|page| page.iter());
-        section(records.map(|record| row(&ranks, record)).collect())
+        to_section(records.map(|record| to_row(&ranks, record)).collect())
     })
 }
 
-/// Like [`sections`], for data that only some records have. Omits empty sections.
+/// Like [`record_sections`], for data that only some records have. Omits empty sections.
 fn sparse_sections<T, Row>(
     records: &SlabSnapshot<T>,
     pages_per_section: usize,
     ranks: &Arc<RankMaps>,
-    section: fn(Vec<Row>) -> SnapshotSection,
-    row: fn(&RankMaps, StorageSlot, &T) -> Option<Row>,
+    to_section: fn(Vec<Row>) -> SnapshotSection,
+    to_row: fn(&RankMaps, StorageSlot, &T) -> Option<Row>,
 ) -> impl Iterator<Item = SnapshotSection> + use<T, Row> {
     let ranks = Arc::clone(ranks);
     let mut remaining = records.pages.clone().into_pages().peekable();
@@ -208,13 +215,13 @@ fn sparse_sections<T, Row>(
             let first_slot = next_slot;
             next_slot += StorageSlot::try_from(PAGE_LEN).unwrap_or(StorageSlot::MAX);
             let rows =
-                page.enumerate().filter_map(|(offset, record)| row(&ranks, first_slot + offset, record));
+                page.enumerate().filter_map(|(offset, record)| to_row(&ranks, first_slot + offset, record));
             rows.collect::<Vec<_>>()
         });
         Some(rows.collect::<Vec<_>>())
     })
     .filter(|rows| !rows.is_empty())
-    .map(section)
+    .map(to_section)
 }
 
 /// Splits `rows` into groups of `len`.

@@ -17,7 +17,7 @@ pub struct SnapshotLoader {
     /// Live reservations (held or being paid), each with the sequence number of its creation event.
     pub(super) live_reservations: Vec<(u64, StorageSlot)>,
     /// Paid, expired and cancelled reservations, each with the time at which it will be purged.
-    pub(super) final_reservations: Vec<(u64, StorageSlot)>,
+    pub(super) finished_reservations: Vec<(u64, StorageSlot)>,
     /// The number of loaded reservations that have a saga (a record of payment attempts).
     pub(super) linked_saga_count: usize,
     footer: Option<Footer>,
@@ -29,7 +29,7 @@ impl SnapshotLoader {
             shard: Shard::new(shard),
             last_write_order: None,
             live_reservations: Vec::new(),
-            final_reservations: Vec::new(),
+            finished_reservations: Vec::new(),
             linked_saga_count: 0,
             footer: None,
         }
@@ -76,8 +76,8 @@ impl SnapshotLoader {
             SnapshotSection::Orders(rows) => self.restore_orders(rows),
             SnapshotSection::Refunds(rows) => rows.into_iter().try_for_each(|row| self.restore_refund(&row)),
             SnapshotSection::StoredResults(rows) => {
-                rows.into_iter().for_each(|done| {
-                    self.shard.idempotency.store_result(done);
+                rows.into_iter().for_each(|stored_result| {
+                    self.shard.idempotency.store_result(stored_result);
                 });
                 Ok(())
             }
@@ -138,7 +138,7 @@ impl SnapshotLoader {
             return Err(Error::DanglingReference);
         }
         self.link_live_reservations_to_buyers();
-        self.start_retention()?;
+        self.schedule_reservation_purges()?;
         let mut shard = self.shard;
         shard.products.flush_digests(&mut shard.digest);
         shard.waiting_lists.flush_digests(&mut shard.digest);
@@ -233,9 +233,9 @@ impl SnapshotLoader {
         }
     }
 
-    fn start_retention(&mut self) -> Result<(), Error> {
-        self.final_reservations.sort_unstable();
-        for &(_, slot) in &self.final_reservations {
+    fn schedule_reservation_purges(&mut self) -> Result<(), Error> {
+        self.finished_reservations.sort_unstable();
+        for &(_, slot) in &self.finished_reservations {
             let reservation = self.shard.reservations.at(slot);
             if reservation.status == ReservationStatus::Paid && reservation.order == NO_SLOT {
                 return Err(Error::DanglingReference);

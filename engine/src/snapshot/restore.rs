@@ -53,8 +53,8 @@ impl SnapshotLoader {
         check_in_range(row.product, self.shard.products.len())?;
         let product = self.shard.products.at(row.product);
         check_absent(product.lane.as_ref())?;
-        let lanes = product.terms.lane_count;
-        if row.lane.index >= lanes || row.lane.links.len() != usize::from(lanes) {
+        let lane_count = product.terms.lane_count;
+        if row.lane.index >= lane_count || row.lane.links.len() != usize::from(lane_count) {
             return Err(Error::DanglingReference);
         }
         self.shard.products.set_lane(row.product, row.lane);
@@ -87,7 +87,7 @@ impl SnapshotLoader {
         self.linked_saga_count += usize::from(self.shard.sagas.find(row.id).is_some());
         let slot = self.shard.add_reservation(reservation);
         match deadline {
-            None => self.final_reservations.push((row.sequence_or_purge_time, slot)),
+            None => self.finished_reservations.push((row.sequence_or_purge_time, slot)),
             Some(deadline) => {
                 self.live_reservations.push((row.sequence_or_purge_time, slot));
                 self.shard.timers.arm(deadline, slot);
@@ -251,7 +251,7 @@ impl SnapshotLoader {
 
     /// Restores the record that a buyer's personal data was erased.
     pub(super) fn restore_tombstone(&mut self, tombstone: Tombstone) -> Result<(), Error> {
-        check_absent(self.shard.tombstones.put(tombstone, &mut self.shard.digest))
+        check_absent(self.shard.erasure_tombstones.put(tombstone, &mut self.shard.digest))
     }
 
     /// Restores a queue, waitlist or draw (lottery).
@@ -266,12 +266,12 @@ impl SnapshotLoader {
 
     /// Restores a buyer's entry in a queue, waitlist or draw.
     pub(super) fn restore_waiting_list_entry(&mut self, entry: WaitingListEntry) -> Result<(), Error> {
-        let access = &self.shard.waiting_lists;
-        access.get_list(entry.list).ok_or(Error::DanglingReference)?;
+        let waiting_lists = &self.shard.waiting_lists;
+        waiting_lists.get_list(entry.list).ok_or(Error::DanglingReference)?;
         check_in_range(entry.product, self.shard.products.len())?;
-        check_absent(access.find_entry(&self.secret(), entry.list, &entry.buyer))?;
+        check_absent(waiting_lists.find_entry(&self.secret(), entry.list, &entry.buyer))?;
         check_absent(
-            access
+            waiting_lists
                 .index(entry.list)
                 .waiting
                 .get(entry.sort_key)
@@ -312,8 +312,8 @@ impl SnapshotLoader {
     }
 }
 
-fn check_in_range(rank: u32, len: usize) -> Result<(), Error> {
-    if (rank as usize) < len { Ok(()) } else { Err(Error::DanglingReference) }
+fn check_in_range(row_index: u32, len: usize) -> Result<(), Error> {
+    if (row_index as usize) < len { Ok(()) } else { Err(Error::DanglingReference) }
 }
 
 fn check_absent<T>(existing: Option<T>) -> Result<(), Error> {

@@ -74,10 +74,10 @@ impl Shard {
             outbox: self.outbox.clone(),
             archive: self.archive.clone(),
             archived_units: self.archived_units.snapshot(),
-            tombstones: self.tombstones.clone(),
+            tombstones: self.erasure_tombstones.clone(),
             waiting_lists: self.waiting_lists.snapshot(),
             provider_cursors: self.provider_cursors.clone(),
-            cas_value: self.cas_value.clone(),
+            cas_value: self.cas_register.clone(),
         }
     }
 }

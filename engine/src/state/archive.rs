@@ -97,14 +97,14 @@ impl ArchivedUnits {
 /// All [`ArchivedUnits`], by buyer and product.
 #[derive(Default)]
 pub(crate) struct ArchivedUnitsTable {
-    pages: PagedSlab<ArchivedUnits>,
+    entries: PagedSlab<ArchivedUnits>,
     /// Created on first use, because an empty index is large and most shards never need it.
     index: Option<HashIndex>,
 }
 
 impl ArchivedUnitsTable {
     pub(crate) fn get(&self, buyer: StorageSlot, product: StorageSlot) -> u32 {
-        self.find(buyer, product).map_or(0, |slot| self.pages.at(slot).units)
+        self.find(buyer, product).map_or(0, |slot| self.entries.at(slot).units)
     }
 
     /// Stores `entry`, or removes it if it has no units.
@@ -114,20 +114,20 @@ impl ArchivedUnitsTable {
         let index = self.index.get_or_insert_default();
         if let Some(slot) = old {
             index.remove(hash, slot);
-            self.pages.remove(slot);
+            self.entries.remove(slot);
         }
         if entry.units > 0 {
-            index.insert(hash, self.pages.insert(entry));
+            index.insert(hash, self.entries.insert(entry));
         }
     }
 
     pub(crate) fn snapshot(&self) -> SlabSnapshot<ArchivedUnits> {
-        self.pages.snapshot()
+        self.entries.snapshot()
     }
 
     fn find(&self, buyer: StorageSlot, product: StorageSlot) -> Option<StorageSlot> {
         self.index.as_ref()?.find(buyer_product_hash(buyer, product), |slot| {
-            let entry = self.pages.at(slot);
+            let entry = self.entries.at(slot);
             (entry.buyer, entry.product) == (buyer, product)
         })
     }

@@ -102,7 +102,7 @@ impl ArchivedOrder {
     /// Returns the ids by which the payment provider's events identify the order, if it was paid through the
     /// provider.
     pub fn provider_payment_ids(&self) -> Option<(ReservationId, &IntentId)> {
-        self.provider_payment.as_ref().map(|charge| (self.reservation, &charge.intent))
+        self.provider_payment.as_ref().map(|payment| (self.reservation, &payment.intent))
     }
 
     pub fn refund_ids(&self) -> impl Iterator<Item = RefundId> {
@@ -124,7 +124,7 @@ impl ArchivedOrder {
     }
 
     /// Converts to an in-memory order.
-    pub(crate) fn to_order(&self, product: StorageSlot, buyer: StorageSlot) -> Order {
+    pub(crate) fn to_order(&self, product_slot: StorageSlot, buyer_slot: StorageSlot) -> Order {
         Order {
             id: self.id,
             reservation: self.reservation,
@@ -134,8 +134,8 @@ impl ArchivedOrder {
             created_at: self.created_at,
             amount: self.price.amount,
             refunded_amount: self.refunded_amount,
-            product,
-            buyer,
+            product: product_slot,
+            buyer: buyer_slot,
             quantity: self.quantity,
             returned_units: self.returned_units,
             currency: self.price.currency,
@@ -146,13 +146,13 @@ impl ArchivedOrder {
     }
 
     /// Converts the refunds to in-memory records, oldest first.
-    pub(crate) fn to_refunds(&self, order: StorageSlot) -> impl DoubleEndedIterator<Item = Refund> {
+    pub(crate) fn to_refunds(&self, order_slot: StorageSlot) -> impl DoubleEndedIterator<Item = Refund> {
         self.refunds.iter().cloned().map(
             move |ArchivedRefund { id, created_at, amount, wants_restock, provider }| Refund {
                 id,
                 created_at,
                 amount,
-                order,
+                order: order_slot,
                 wants_restock,
                 provider,
             },
@@ -205,7 +205,7 @@ pub(crate) fn can_archive_order(order: &Order, refunds: &[&Refund], now: UnixMil
             && refund.created_at.after(RECORD_RETENTION) <= now
     };
     order.capture_status() != CaptureStatus::Pending
-        && order.pending_sync().is_none()
+        && order.pending_sync_request().is_none()
         && !order.has_open_dispute()
         && !order.has_failed_refund_after_restock()
         && refunds.len() <= ARCHIVED_REFUNDS_MAX

@@ -55,7 +55,7 @@ impl Buyers {
 
     /// Loads the buyer's id string, and the head of the buyer's list of live reservations, into the CPU
     /// cache.
-    pub(crate) fn prefetch_referenced(&self, slot: StorageSlot) {
+    pub(crate) fn prefetch_id_and_reservations(&self, slot: StorageSlot) {
         black_box(self.ids.at(slot).as_bytes().first());
         if let Some(BuyerUsage::One(entry)) = self.usage(slot) {
             self.live_reservation_lists.prefetch(entry.live_reservations_head);
@@ -65,7 +65,7 @@ impl Buyers {
     /// Adds a new buyer. A call to [`Buyers::add_ref`] must follow, or the buyer leaks.
     pub(crate) fn add(&mut self, hash: u64, id: &BuyerId) -> StorageSlot {
         let slot = self.ids.insert(id.clone());
-        *self.counters.at_mut(slot) = BuyerCounters { hash, ..BuyerCounters::default() };
+        *self.counters.get_or_allocate_mut(slot) = BuyerCounters { hash, ..BuyerCounters::default() };
         self.index.insert(hash, slot);
         slot
     }
@@ -94,12 +94,12 @@ impl Buyers {
     }
 
     pub(crate) fn add_ref(&mut self, slot: StorageSlot) {
-        self.counters.at_mut(slot).ref_count += 1;
+        self.counters.get_or_allocate_mut(slot).ref_count += 1;
     }
 
     /// Drops one reference, and removes the buyer if it was the last.
     pub(crate) fn remove_ref(&mut self, slot: StorageSlot) {
-        let counters = self.counters.at_mut(slot);
+        let counters = self.counters.get_or_allocate_mut(slot);
         counters.ref_count = counters.ref_count.saturating_sub(1);
         if counters.ref_count == 0 {
             let hash = counters.hash;
@@ -115,13 +115,13 @@ impl Buyers {
 
     /// Counts a new idempotency record of the buyer, and increments the buyer's reference count for it.
     pub(crate) fn add_idempotency_ref(&mut self, slot: StorageSlot) {
-        let counters = self.counters.at_mut(slot);
+        let counters = self.counters.get_or_allocate_mut(slot);
         counters.idempotency_key_count += 1;
         counters.ref_count += 1;
     }
 
     pub(crate) fn remove_idempotency_ref(&mut self, slot: StorageSlot) {
-        let counters = self.counters.at_mut(slot);
+        let counters = self.counters.get_or_allocate_mut(slot);
         counters.idempotency_key_count = counters.idempotency_key_count.saturating_sub(1);
         self.remove_ref(slot);
     }
@@ -142,11 +142,11 @@ impl Buyers {
     }
 
     pub(crate) fn add_units(&mut self, slot: StorageSlot, usage_key: UsageKey, units: u32) {
-        self.counters.at_mut(slot).usage.add(usage_key, units);
+        self.counters.get_or_allocate_mut(slot).usage.add(usage_key, units);
     }
 
     pub(crate) fn remove_units(&mut self, slot: StorageSlot, usage_key: UsageKey, units: u32) {
-        self.counters.at_mut(slot).usage.subtract(usage_key, units);
+        self.counters.get_or_allocate_mut(slot).usage.subtract(usage_key, units);
     }
 
     /// Adds a reservation to the buyer's list of live reservations. Call [`Buyers::add_units`] first.
@@ -156,7 +156,7 @@ impl Buyers {
         usage_key: UsageKey,
         reservation: StorageSlot,
     ) {
-        if let Some(entry) = self.counters.at_mut(slot).usage.get_mut(usage_key) {
+        if let Some(entry) = self.counters.get_or_allocate_mut(slot).usage.get_mut(usage_key) {
             self.live_reservation_lists.push(&mut entry.live_reservations_head, reservation);
         }
     }
@@ -169,7 +169,7 @@ impl Buyers {
         usage_key: UsageKey,
         reservation: StorageSlot,
     ) {
-        if let Some(entry) = self.counters.at_mut(slot).usage.get_mut(usage_key) {
+        if let Some(entry) = self.counters.get_or_allocate_mut(slot).usage.get_mut(usage_key) {
             self.live_reservation_lists.remove(&mut entry.live_reservations_head, reservation);
         }
     }
@@ -202,7 +202,7 @@ impl Buyers {
     /// Frees the memory left unused by removed buyers and reservations.
     pub(crate) fn release_unused(&mut self) {
         self.counters.release_unused(|counters| counters.ref_count == 0 && counters.hash == 0);
-        self.live_reservation_lists.release_unused();
+        self.live_reservation_lists.release_unused_memory();
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -223,7 +223,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counters_are_40_bytes() {
+    fn buyer_counters_occupy_40_bytes() {
         assert_eq!(size_of::<BuyerCounters>(), 40);
     }
 }

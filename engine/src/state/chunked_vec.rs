@@ -23,7 +23,7 @@ impl<T: Default> ChunkedVec<T> {
     }
 
     /// Returns the entry for `slot` in O(1), after allocating its chunk if that is missing.
-    pub(crate) fn at_mut(&mut self, slot: StorageSlot) -> &mut T {
+    pub(crate) fn get_or_allocate_mut(&mut self, slot: StorageSlot) -> &mut T {
         let chunk_index = slot as usize / CHUNK_LEN;
         if self.chunks.get(chunk_index).is_none_or(|chunk| chunk.is_empty()) {
             self.allocate(chunk_index);
@@ -53,7 +53,7 @@ mod tests {
     fn unwritten_entries_are_default() {
         let mut chunks = ChunkedVec::<u32>::default();
         assert_eq!(chunks.get(5_000), None);
-        *chunks.at_mut(5_000) = 7;
+        *chunks.get_or_allocate_mut(5_000) = 7;
         assert_eq!(chunks.get(5_000), Some(&7));
         assert_eq!(chunks.get(5_001), Some(&0));
     }
@@ -61,10 +61,12 @@ mod tests {
     #[test]
     fn releases_only_unused_chunks() {
         let mut chunks = ChunkedVec::<u32>::default();
-        [(1, 0), (2_047, 7), (3_000, 0)].into_iter().for_each(|(slot, value)| *chunks.at_mut(slot) = value);
+        [(1, 0), (2_047, 7), (3_000, 0)]
+            .into_iter()
+            .for_each(|(slot, value)| *chunks.get_or_allocate_mut(slot) = value);
         chunks.release_unused(|&value| value == 0);
         assert_eq!([1, 2_047, 3_000].map(|slot| chunks.get(slot)), [None, Some(&7), None]);
-        *chunks.at_mut(1) = 8;
+        *chunks.get_or_allocate_mut(1) = 8;
         assert_eq!([1, 2_047].map(|slot| chunks.get(slot)), [Some(&8), Some(&7)]);
     }
 }

@@ -13,9 +13,9 @@ use super::StorageSlot;
 pub const PREFETCH_WINDOW: usize = 32;
 /// Number of partitions. With ten million entries in the index, growing one partition moves only about five
 /// thousand entries.
-const PARTITIONS: usize = 1 << 11;
+const PARTITION_COUNT: usize = 1 << 11;
 /// Entries per bucket: as many as fit in a 64-byte cache line.
-const BUCKET_WIDTH: usize = 10;
+const BUCKET_CAPACITY: usize = 10;
 /// A partition grows when its buckets would average more than this many entries.
 const BUCKET_LOAD_MAX: usize = 8;
 /// Entries per bucket after a bulk insert. It is below the maximum, so that the next inserts do not rehash
@@ -43,7 +43,7 @@ struct BulkEntry {
 impl Default for HashIndex {
     fn default() -> HashIndex {
         HashIndex {
-            partitions: (0..PARTITIONS).map(|_| Partition::default()).collect(),
+            partitions: (0..PARTITION_COUNT).map(|_| Partition::default()).collect(),
             deferred_inserts: None,
         }
     }
@@ -58,8 +58,8 @@ impl HashIndex {
     /// Loads the cache lines for the first [`PREFETCH_WINDOW`] hashes ahead of a lookup or insert: each home
     /// bucket, then the buckets that it overflows into.
     pub(crate) fn prefetch(&self, hashes: impl Iterator<Item = u64>) {
-        let (mut runs, mut count): ([&[Bucket]; PREFETCH_WINDOW], _) = ([&[]; PREFETCH_WINDOW], 0);
-        for (run, hash) in runs.iter_mut().zip(hashes) {
+        let (mut bucket_runs, mut count): ([&[Bucket]; PREFETCH_WINDOW], _) = ([&[]; PREFETCH_WINDOW], 0);
+        for (run, hash) in bucket_runs.iter_mut().zip(hashes) {
             let partition = &self.partitions[usize::from(partition_of(hash))];
             *run = &partition.buckets[partition.home_bucket(tag_of(hash))..];
             count += 1;
@@ -68,11 +68,14 @@ impl HashIndex {
             // This loop does little besides reading memory, so that many reads fit in the CPU's out-of-order
             // window (about 200 instructions). Their cache misses then overlap.
             black_box(
-                runs[..count].iter().filter_map(|run| run.first()).fold(0, |all, bucket| all | bucket.len),
+                bucket_runs[..count]
+                    .iter()
+                    .filter_map(|run| run.first())
+                    .fold(0, |all, bucket| all | bucket.len),
             );
             for index in 0..std::mem::take(&mut count) {
-                let [bucket, rest @ ..] = runs[index] else { continue };
-                runs[count] = rest;
+                let [bucket, rest @ ..] = bucket_runs[index] else { continue };
+                bucket_runs[count] = rest;
                 count += usize::from(bucket.continues_probe());
             }
         }
@@ -130,7 +133,7 @@ impl HashIndex {
 
 /// Selects the partition from the high bits of the hash. The tag uses the low bits.
 fn partition_of(hash: u64) -> u16 {
-    u16::try_from(hash >> (u64::BITS - PARTITIONS.ilog2())).unwrap_or(0)
+    u16::try_from(hash >> (u64::BITS - PARTITION_COUNT.ilog2())).unwrap_or(0)
 }
 
 fn tag_of(hash: u64) -> u16 {
@@ -139,7 +142,7 @@ fn tag_of(hash: u64) -> u16 {
 
 /// Uses a counting sort, which takes linear time.
 fn sort_by_partition(entries: Vec<BulkEntry>) -> Vec<BulkEntry> {
-    let mut positions = vec![0; PARTITIONS];
+    let mut positions = vec![0; PARTITION_COUNT];
     entries.iter().for_each(|entry| positions[usize::from(entry.partition)] += 1);
     positions.iter_mut().fold(0, |start, count| start + std::mem::replace(count, start));
     let mut sorted = vec![BulkEntry::default(); entries.len()];
@@ -244,8 +247,8 @@ impl Partition {
 #[derive(Clone, Default)]
 #[repr(align(64))]
 struct Bucket {
-    tags: [u16; BUCKET_WIDTH],
-    slots: [StorageSlot; BUCKET_WIDTH],
+    tags: [u16; BUCKET_CAPACITY],
+    slots: [StorageSlot; BUCKET_CAPACITY],
     len: u16,
     /// The number of entries that overflowed past this bucket. Once saturated, it never decreases.
     overflow_count: u16,
@@ -255,7 +258,7 @@ impl Bucket {
     /// Iterates over the positions of the entries with this tag.
     fn positions_with_tag(&self, tag: u16) -> impl Iterator<Item = usize> + use<> {
         let match_mask = || {
-            (0..BUCKET_WIDTH)
+            (0..BUCKET_CAPACITY)
                 .fold(0_u32, |mask, position| mask | u32::from(self.tags[position] == tag) << position)
         };
         // Fast path: a lookup of an absent key usually matches no tag, which a few SIMD instructions detect.
@@ -264,19 +267,19 @@ impl Bucket {
         std::iter::from_fn(move || {
             let position = remaining.trailing_zeros() as usize;
             remaining &= remaining.wrapping_sub(1);
-            (position < BUCKET_WIDTH).then_some(position)
+            (position < BUCKET_CAPACITY).then_some(position)
         })
     }
 
     /// Returns whether an unsuccessful lookup or an insert continues to the next bucket.
     fn continues_probe(&self) -> bool {
-        (self.overflow_count > 0) | (usize::from(self.len) == BUCKET_WIDTH)
+        (self.overflow_count > 0) | (usize::from(self.len) == BUCKET_CAPACITY)
     }
 
     /// Adds an entry. If the bucket is full, counts an overflow and returns `false`.
     fn put(&mut self, tag: u16, slot: StorageSlot) -> bool {
         let position = usize::from(self.len);
-        if position == BUCKET_WIDTH {
+        if position == BUCKET_CAPACITY {
             self.overflow_count = self.overflow_count.saturating_add(1);
             return false;
         }
@@ -334,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn finds_entries_under_churn() {
+    fn finds_entries_through_repeated_inserts_and_removals() {
         let mut index = HashIndex::default();
         for round in 0..20 {
             let (first, last) = (round * 7_000, round * 7_000 + 20_000);
@@ -391,6 +394,6 @@ mod tests {
     #[test]
     fn every_hash_maps_to_a_partition() {
         assert_eq!((partition_of(0), tag_of(0)), (0, 0));
-        assert_eq!((usize::from(partition_of(u64::MAX)), tag_of(u64::MAX)), (PARTITIONS - 1, u16::MAX));
+        assert_eq!((usize::from(partition_of(u64::MAX)), tag_of(u64::MAX)), (PARTITION_COUNT - 1, u16::MAX));
     }
 }

@@ -8,8 +8,8 @@ use bincode::{Decode, Encode};
 
 use super::digest::{DigestKind, DigestMixer};
 use super::hash_index::{DuplicateKey, HashIndex};
+use super::paged_queue::PagedQueue;
 use super::paged_slab::{PagedSlab, SlabSnapshot};
-use super::queue::PagedQueue;
 use super::{NO_SLOT, StorageSlot, hashing};
 use crate::types::limits::RECORD_RETENTION;
 use crate::types::{CommandSuccess, IdempotencyFingerprint, UnixMillis};
@@ -99,8 +99,8 @@ impl IdempotencyRecord {
     }
 }
 
-pub(crate) fn digest_of_result(done: &CommandSuccess) -> u64 {
-    DigestMixer::new(DigestKind::Text).mix_encoded(done).finish()
+pub(crate) fn digest_of_result(result: &CommandSuccess) -> u64 {
+    DigestMixer::new(DigestKind::Text).mix_encoded(result).finish()
 }
 
 /// All idempotency records, oldest first.
@@ -113,13 +113,14 @@ pub(crate) struct IdempotencyStore {
 }
 
 impl IdempotencyStore {
-    pub(crate) fn find(&self, scope: &[u8; 16]) -> Option<&IdempotencyRecord> {
-        let is_match = |slot| self.records.get(slot).is_some_and(|record| record.key.scope_hash == *scope);
-        self.records.get(self.index.find(hashing::hash_idempotency_scope(scope), is_match)?)
+    pub(crate) fn find(&self, scope_hash: &[u8; 16]) -> Option<&IdempotencyRecord> {
+        let is_match =
+            |slot| self.records.get(slot).is_some_and(|record| record.key.scope_hash == *scope_hash);
+        self.records.get(self.index.find(hashing::hash_idempotency_scope(scope_hash), is_match)?)
     }
 
-    pub(crate) fn prefetch<'a>(&self, scopes: impl Iterator<Item = &'a [u8; 16]>) {
-        self.index.prefetch(scopes.map(hashing::hash_idempotency_scope));
+    pub(crate) fn prefetch<'a>(&self, scope_hashes: impl Iterator<Item = &'a [u8; 16]>) {
+        self.index.prefetch(scope_hashes.map(hashing::hash_idempotency_scope));
     }
 
     /// Adds a record. Its idempotency key must be new, and it must not be older than any stored record.
@@ -175,20 +176,20 @@ impl IdempotencyStore {
         self.records.get_mut(slot).into_iter().for_each(|record| record.owner = owner);
     }
 
-    pub(crate) fn replace_result(&mut self, slot: StorageSlot, done: CommandSuccess) {
-        *self.stored_results.at_mut(slot) = Arc::new(done);
+    pub(crate) fn replace_result(&mut self, slot: StorageSlot, result: CommandSuccess) {
+        *self.stored_results.at_mut(slot) = Arc::new(result);
     }
 
     pub(crate) fn operator_key_count(&self) -> u32 {
         self.operator_key_count
     }
 
-    pub(crate) fn store_result(&mut self, done: CommandSuccess) -> StorageSlot {
-        self.stored_results.insert(Arc::new(done))
+    pub(crate) fn store_result(&mut self, result: CommandSuccess) -> StorageSlot {
+        self.stored_results.insert(Arc::new(result))
     }
 
     pub(crate) fn stored_result(&self, slot: StorageSlot) -> Option<&CommandSuccess> {
-        self.stored_results.get(slot).map(|done| &**done)
+        self.stored_results.get(slot).map(|result| &**result)
     }
 
     pub(crate) fn remove_result(&mut self, slot: StorageSlot) -> Option<Arc<CommandSuccess>> {

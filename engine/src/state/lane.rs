@@ -19,20 +19,20 @@ pub(crate) struct Lane {
     /// The held and sold units that each other lane last reported, in index order. Empty except in lane 0.
     pub(crate) usage_reports: Vec<LaneUsage>,
     /// The number of times that this lane's available stock has increased.
-    pub(crate) gain_count: u64,
+    pub(crate) stock_increase_count: u64,
     /// The state of stock transfers with each other lane, by lane index. This lane's own entry is unused.
     pub(crate) links: Vec<LaneLink>,
 }
 
 impl Lane {
-    pub(crate) fn new(index: u16, lanes: u16) -> Lane {
-        let links = vec![LaneLink::default(); usize::from(lanes)];
+    pub(crate) fn new(index: u16, lane_count: u16) -> Lane {
+        let links = vec![LaneLink::default(); usize::from(lane_count)];
         Lane {
             index,
             net_exported_units: 0,
             terms_version: 1,
             usage_reports: Vec::new(),
-            gain_count: 0,
+            stock_increase_count: 0,
             links,
         }
     }
@@ -48,7 +48,7 @@ impl Lane {
         }
     }
 
-    pub(crate) fn share(&self) -> LaneInfo {
+    pub(crate) fn info(&self) -> LaneInfo {
         LaneInfo {
             index: self.index,
             net_exported_units: self.net_exported_units,
@@ -71,13 +71,13 @@ impl Lane {
             stock,
             net_exported_units: self.net_exported_units,
             terms_version: self.terms_version,
-            stock_increase_count: self.gain_count,
+            stock_increase_count: self.stock_increase_count,
             links: self.links.clone(),
         }
     }
 
-    pub(crate) fn mix_into(&self, mix: DigestMixer) -> DigestMixer {
-        let mix = mix.mix_u64(u64::from(self.index)).mix_u64(self.gain_count);
+    pub(crate) fn mix_into(&self, mixer: DigestMixer) -> DigestMixer {
+        let mix = mixer.mix_u64(u64::from(self.index)).mix_u64(self.stock_increase_count);
         let mix = mix.mix_u64(self.net_exported_units.cast_unsigned()).mix_u64(self.terms_version);
         let mix = self.usage_reports.iter().fold(mix, |mix, LaneUsage { lane, held, sold, version }| {
             mix.mix_u64(u64::from(*lane)).mix_u64(*held).mix_u64(*sold).mix_u64(*version)

@@ -102,7 +102,7 @@ impl Order {
     }
 
     pub(crate) fn capture_status(&self) -> CaptureStatus {
-        self.provider_payment.as_ref().map_or(CaptureStatus::External, |charge| charge.capture)
+        self.provider_payment.as_ref().map_or(CaptureStatus::External, |payment| payment.capture)
     }
 
     pub(crate) fn changes_at_provider(&self) -> Option<&ChangesAtProvider> {
@@ -111,12 +111,12 @@ impl Order {
 
     /// Returns the amount that the buyer pays: the total, or less after a partial capture.
     pub(crate) fn paid_amount(&self) -> u64 {
-        self.amount.saturating_sub(self.changes_at_provider().map_or(0, |outside| outside.uncaptured_amount))
+        self.amount.saturating_sub(self.changes_at_provider().map_or(0, |changes| changes.uncaptured_amount))
     }
 
     /// Returns the number of the latest request to re-read the payment from the provider, unless that request
     /// has been fulfilled. A payment whose capture failed is never re-read.
-    pub(crate) fn pending_sync(&self) -> Option<u64> {
+    pub(crate) fn pending_sync_request(&self) -> Option<u64> {
         self.changes_at_provider()?
             .sync_requests
             .pending_event()
@@ -124,7 +124,7 @@ impl Order {
     }
 
     pub(crate) fn disputes(&self) -> &[Dispute] {
-        self.changes_at_provider().map_or(&[], |outside| &outside.disputes)
+        self.changes_at_provider().map_or(&[], |changes| &changes.disputes)
     }
 
     pub(crate) fn has_open_dispute(&self) -> bool {
@@ -133,7 +133,7 @@ impl Order {
 
     /// Returns the amount that is neither refunded nor in a pending refund.
     pub(crate) fn refundable_amount(&self) -> u64 {
-        let refunding = self.provider_payment.as_ref().map_or(0, |charge| charge.pending_refund_amount);
+        let refunding = self.provider_payment.as_ref().map_or(0, |payment| payment.pending_refund_amount);
         self.paid_amount().saturating_sub(self.refunded_amount).saturating_sub(refunding)
     }
 
@@ -190,7 +190,7 @@ impl Order {
             metadata: Extension(self.annotations.metadata()),
             reference: self.annotations.reference().cloned(),
             payment: match &self.provider_payment {
-                Some(charge) => Some(PaymentReference::from(&charge.intent)),
+                Some(payment) => Some(PaymentReference::from(&payment.intent)),
                 None => self.payment_reference.clone(),
             },
             status: self.status,
@@ -205,7 +205,7 @@ impl Order {
     pub(crate) fn digest(&self, product_hash: u64, buyer_hash: u64) -> u64 {
         let [a, b, c] = *self.currency.as_bytes();
         let flags = (self.status as u32) << 1 | u32::from(self.restocked);
-        let mix = DigestMixer::new(DigestKind::Order)
+        let mixer = DigestMixer::new(DigestKind::Order)
             .mix_id(self.id.0)
             .mix_id(self.reservation.0)
             .mix_u64(self.created_at.0)
@@ -215,17 +215,17 @@ impl Order {
             .mix_u32_pair(self.returned_units, self.quantity)
             .mix_u64(product_hash)
             .mix_u64(buyer_hash);
-        let mix = self.annotations.mix_into(mix).mix_text(self.payment_reference.as_deref());
-        let mix = self.sku.as_deref().map_or(mix, |sku| mix.mix_text(Some(sku)));
-        let mix = self.changes_at_provider().map_or(mix, |outside| mix.mix_encoded(outside));
+        let mixer = self.annotations.mix_into(mixer).mix_text(self.payment_reference.as_deref());
+        let mixer = self.sku.as_deref().map_or(mixer, |sku| mixer.mix_text(Some(sku)));
+        let mixer = self.changes_at_provider().map_or(mixer, |changes| mixer.mix_encoded(changes));
         match &self.provider_payment {
-            None => mix.finish(),
-            Some(charge) => mix
-                .mix_text(Some(&charge.account))
-                .mix_text(Some(&charge.intent))
-                .mix_u32_pair(u32::from(charge.attempt), charge.capture as u32)
-                .mix_u32_pair(0, u32::from(charge.wants_restock))
-                .mix_u64(charge.pending_refund_amount)
+            None => mixer.finish(),
+            Some(payment) => mixer
+                .mix_text(Some(&payment.account))
+                .mix_text(Some(&payment.intent))
+                .mix_u32_pair(u32::from(payment.attempt), payment.capture as u32)
+                .mix_u32_pair(0, u32::from(payment.wants_restock))
+                .mix_u64(payment.pending_refund_amount)
                 .finish(),
         }
     }
@@ -233,8 +233,8 @@ impl Order {
 
 #[derive(Default)]
 pub(crate) struct Orders {
-    pages: PagedSlab<Order>,
-    index: HashIndex,
+    records: PagedSlab<Order>,
+    index_by_id: HashIndex,
     /// Indexes the orders that were paid through the provider by reservation id, because the provider's
     /// webhook events identify an order by that id.
     provider_paid_by_reservation: HashIndex,
@@ -250,11 +250,12 @@ pub(crate) struct Orders {
 
 impl Orders {
     pub(crate) fn find(&self, id: OrderId) -> Option<StorageSlot> {
-        self.index.find(hashing::hash_random_bits(id.random_bits()), |slot| self.pages.at(slot).id == id)
+        self.index_by_id
+            .find(hashing::hash_random_bits(id.random_bits()), |slot| self.records.at(slot).id == id)
     }
 
     pub(crate) fn prefetch(&self, ids: impl Iterator<Item = OrderId>) {
-        self.index.prefetch(ids.map(|id| hashing::hash_random_bits(id.random_bits())));
+        self.index_by_id.prefetch(ids.map(|id| hashing::hash_random_bits(id.random_bits())));
     }
 
     /// Finds the order that was created from `reservation` and paid by `intent`.
@@ -264,18 +265,18 @@ impl Orders {
         intent: &IntentId,
     ) -> Option<StorageSlot> {
         self.provider_paid_by_reservation.find(hashing::hash_random_bits(reservation.random_bits()), |slot| {
-            let order = self.pages.at(slot);
+            let order = self.records.at(slot);
             order.reservation == reservation
-                && order.provider_payment.as_ref().is_some_and(|charge| charge.intent == *intent)
+                && order.provider_payment.as_ref().is_some_and(|payment| payment.intent == *intent)
         })
     }
 
     pub(crate) fn at(&self, slot: StorageSlot) -> &Order {
-        self.pages.at(slot)
+        self.records.at(slot)
     }
 
     pub(crate) fn change(&mut self, slot: StorageSlot, change: impl FnOnce(&mut Order)) {
-        let order = self.pages.at_mut(slot);
+        let order = self.records.at_mut(slot);
         self.failed_refund_after_restock_count -= u64::from(order.has_failed_refund_after_restock());
         self.disputed_count -= u64::from(order.has_open_dispute());
         let (had_provider_payment, old_buyer) = (order.provider_payment.is_some(), order.buyer);
@@ -289,7 +290,7 @@ impl Orders {
     }
 
     pub(crate) fn get(&self, slot: StorageSlot) -> Option<&Order> {
-        self.pages.get(slot)
+        self.records.get(slot)
     }
 
     /// Adds an order. Its id must be unused.
@@ -297,8 +298,8 @@ impl Orders {
         let hash = hashing::hash_random_bits(order.id.random_bits());
         let buyer = order.buyer;
         *self.counts_by_product.entry(order.product).or_default() += 1;
-        let slot = self.pages.insert(order);
-        self.index.insert(hash, slot);
+        let slot = self.records.insert(order);
+        self.index_by_id.insert(hash, slot);
         self.change_buyer_list(buyer, slot, SlotLists::push);
         self.index_and_count(slot, false);
         slot
@@ -306,21 +307,21 @@ impl Orders {
 
     /// Defers the indexing of added orders until [`Orders::finish_bulk_insert`].
     pub(crate) fn start_bulk_insert(&mut self) {
-        self.index.start_bulk_insert();
+        self.index_by_id.start_bulk_insert();
         self.provider_paid_by_reservation.start_bulk_insert();
     }
 
     pub(crate) fn finish_bulk_insert(&mut self) -> Result<(), DuplicateKey> {
         // Orders may share a reservation id: the id can be reused once its reservation has been removed.
         self.provider_paid_by_reservation.finish_bulk_insert(|_, _| false)?;
-        self.index.finish_bulk_insert(|a, b| self.pages.at(a).id == self.pages.at(b).id)
+        self.index_by_id.finish_bulk_insert(|a, b| self.records.at(a).id == self.records.at(b).id)
     }
 
     /// Removes an order. The order must have no open dispute and no failed refund after a restock, because
     /// this method does not update the counts of such orders.
     pub(crate) fn remove(&mut self, slot: StorageSlot) -> Option<Order> {
-        let order = self.pages.remove(slot)?;
-        self.index.remove(hashing::hash_random_bits(order.id.random_bits()), slot);
+        let order = self.records.remove(slot)?;
+        self.index_by_id.remove(hashing::hash_random_bits(order.id.random_bits()), slot);
         if order.provider_payment.is_some() {
             self.provider_paid_by_reservation
                 .remove(hashing::hash_random_bits(order.reservation.random_bits()), slot);
@@ -342,8 +343,8 @@ impl Orders {
         self.counts_by_product.keys().copied()
     }
 
-    pub(crate) fn release_unused(&mut self) {
-        self.buyer_lists.release_unused();
+    pub(crate) fn release_unused_memory(&mut self) {
+        self.buyer_lists.release_unused_memory();
         self.buyer_heads.release_unused(|head| head.is_none_or(|head| head == NO_SLOT));
     }
 
@@ -353,14 +354,14 @@ impl Orders {
         order: StorageSlot,
         change: fn(&mut SlotLists, &mut StorageSlot, StorageSlot),
     ) {
-        let head = self.buyer_heads.at_mut(buyer);
+        let head = self.buyer_heads.get_or_allocate_mut(buyer);
         change(&mut self.buyer_lists, head.get_or_insert(NO_SLOT), order);
     }
 
     /// Updates `disputed_count` and `failed_refund_after_restock_count` for a new or changed order. If the
     /// order has just gained a provider payment, also adds it to `provider_paid_by_reservation`.
     fn index_and_count(&mut self, slot: StorageSlot, had_provider_payment: bool) {
-        let order = self.pages.at(slot);
+        let order = self.records.at(slot);
         self.failed_refund_after_restock_count += u64::from(order.has_failed_refund_after_restock());
         self.disputed_count += u64::from(order.has_open_dispute());
         if order.provider_payment.is_some() && !had_provider_payment {
@@ -379,10 +380,10 @@ impl Orders {
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.pages.len()
+        self.records.len()
     }
 
     pub(crate) fn snapshot(&self) -> SlabSnapshot<Order> {
-        self.pages.snapshot()
+        self.records.snapshot()
     }
 }

@@ -81,7 +81,7 @@ pub(crate) struct Outbox {
     pages: VecDeque<HashedPage>,
     total_bytes: usize,
     /// Each consumer's cursor: the sequence number of the last event that it acknowledged.
-    consumers: BTreeMap<ConsumerName, u64>,
+    consumer_cursors: BTreeMap<ConsumerName, u64>,
     journal: JournalState,
 }
 
@@ -110,11 +110,11 @@ impl JournalState {
 
 impl Outbox {
     pub(crate) fn has_consumers(&self) -> bool {
-        !self.consumers.is_empty()
+        !self.consumer_cursors.is_empty()
     }
 
     pub(crate) fn consumers(&self) -> &BTreeMap<ConsumerName, u64> {
-        &self.consumers
+        &self.consumer_cursors
     }
 
     pub(crate) fn journal(&self) -> &JournalState {
@@ -145,7 +145,7 @@ impl Outbox {
 
     /// Adds a consumer or moves its cursor, and updates `state_hash`.
     pub(crate) fn set_cursor(&mut self, consumer: &ConsumerName, sequence: u64, state_hash: &mut DigestSum) {
-        let before = self.consumers.insert(consumer.clone(), sequence);
+        let before = self.consumer_cursors.insert(consumer.clone(), sequence);
         let old_digest = before.map_or(0, |before| digest_of_consumer(consumer, before));
         state_hash.replace(old_digest, digest_of_consumer(consumer, sequence));
         self.drop_acknowledged(state_hash);
@@ -153,7 +153,7 @@ impl Outbox {
 
     /// Removes a consumer, if it exists, and updates `state_hash`.
     pub(crate) fn remove_consumer(&mut self, consumer: &ConsumerName, state_hash: &mut DigestSum) {
-        let Some(sequence) = self.consumers.remove(consumer) else { return };
+        let Some(sequence) = self.consumer_cursors.remove(consumer) else { return };
         state_hash.subtract(digest_of_consumer(consumer, sequence));
         self.change_journal(state_hash, |journal| journal.replay_counts.retain(|name, _| name != consumer));
         self.drop_acknowledged(state_hash);
@@ -200,7 +200,7 @@ impl Outbox {
     }
 
     fn drop_acknowledged(&mut self, state_hash: &mut DigestSum) {
-        let min_cursor = self.consumers.values().min().copied().unwrap_or(u64::MAX);
+        let min_cursor = self.consumer_cursors.values().min().copied().unwrap_or(u64::MAX);
         while self
             .pages
             .front()

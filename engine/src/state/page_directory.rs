@@ -9,7 +9,7 @@ use super::page::Page;
 
 /// Pages per group. Larger groups make snapshots cheaper. Smaller groups are cheaper to copy on write,
 /// because a copy increments the reference count of every page in the group.
-const GROUP_LEN: usize = 64;
+const PAGES_PER_GROUP: usize = 64;
 
 /// A sequence of pages that grows at the back and can shrink at the front.
 pub(crate) struct PageDirectory<T> {
@@ -20,7 +20,7 @@ pub(crate) struct PageDirectory<T> {
 }
 
 struct PageGroup<T> {
-    pages: [Option<Arc<Page<T>>>; GROUP_LEN],
+    pages: [Option<Arc<Page<T>>>; PAGES_PER_GROUP],
 }
 
 // `Default` and `Clone` are not derived, because that would require `T: Default` and `T: Clone`.
@@ -49,22 +49,23 @@ impl<T> PageDirectory<T> {
 
     pub(crate) fn get(&self, number: usize) -> Option<&Page<T>> {
         let index = number + self.head_offset;
-        self.groups.get(index / GROUP_LEN)?.pages[index % GROUP_LEN].as_deref()
+        self.groups.get(index / PAGES_PER_GROUP)?.pages[index % PAGES_PER_GROUP].as_deref()
     }
 
     pub(crate) fn push(&mut self, page: Page<T>) {
         let index = self.len + self.head_offset;
-        if index / GROUP_LEN == self.groups.len() {
-            self.groups.push_back(Arc::new(PageGroup { pages: [const { None }; GROUP_LEN] }));
+        if index / PAGES_PER_GROUP == self.groups.len() {
+            self.groups.push_back(Arc::new(PageGroup { pages: [const { None }; PAGES_PER_GROUP] }));
         }
-        Arc::make_mut(&mut self.groups[index / GROUP_LEN]).pages[index % GROUP_LEN] = Some(Arc::new(page));
+        Arc::make_mut(&mut self.groups[index / PAGES_PER_GROUP]).pages[index % PAGES_PER_GROUP] =
+            Some(Arc::new(page));
         self.len += 1;
     }
 
     /// Replaces page `number`, which must exist. Other directories may hold the same `page`.
     pub(crate) fn replace(&mut self, number: usize, page: Arc<Page<T>>) {
         let index = number + self.head_offset;
-        Arc::make_mut(&mut self.groups[index / GROUP_LEN]).pages[index % GROUP_LEN] = Some(page);
+        Arc::make_mut(&mut self.groups[index / PAGES_PER_GROUP]).pages[index % PAGES_PER_GROUP] = Some(page);
     }
 
     pub(crate) fn pop_front(&mut self) {
@@ -72,7 +73,7 @@ impl<T> PageDirectory<T> {
         Arc::make_mut(first).pages[self.head_offset] = None;
         self.len -= 1;
         self.head_offset += 1;
-        if self.head_offset == GROUP_LEN {
+        if self.head_offset == PAGES_PER_GROUP {
             self.groups.pop_front();
             self.head_offset = 0;
         }
@@ -97,8 +98,9 @@ impl<T> PageDirectory<T> {
             .map(move |number| (number, [old, self].map(|directory| directory.groups.get(number))));
         let changed = groups.filter(|(_, groups)| !is_shared(*groups));
         changed.flat_map(|(number, groups)| {
-            let pages = (0..GROUP_LEN).map(move |index| groups.map(|group| group?.pages[index].as_ref()));
-            let numbered = (number * GROUP_LEN..).zip(pages).filter(|(_, pages)| !is_shared(*pages));
+            let pages =
+                (0..PAGES_PER_GROUP).map(move |index| groups.map(|group| group?.pages[index].as_ref()));
+            let numbered = (number * PAGES_PER_GROUP..).zip(pages).filter(|(_, pages)| !is_shared(*pages));
             numbered.map(|(number, [old, new])| (number, old.map(|page| &**page), new.map(|page| &**page)))
         })
     }
@@ -120,8 +122,8 @@ impl<T: Clone> PageDirectory<T> {
     /// Returns a page for writing. Copies the page and its group's pointers if a snapshot shares them.
     pub(crate) fn get_mut(&mut self, number: usize) -> Option<&mut Page<T>> {
         let index = number + self.head_offset;
-        let group = Arc::make_mut(self.groups.get_mut(index / GROUP_LEN)?);
-        group.pages[index % GROUP_LEN].as_mut().map(Arc::make_mut)
+        let group = Arc::make_mut(self.groups.get_mut(index / PAGES_PER_GROUP)?);
+        group.pages[index % PAGES_PER_GROUP].as_mut().map(Arc::make_mut)
     }
 }
 
@@ -154,7 +156,7 @@ mod tests {
             assert!(directory.get(directory.len()).is_none());
         }
         assert_eq!(values(&directory), (334..1_000).collect::<Vec<_>>());
-        assert_eq!(directory.groups.len(), 1_000_usize.div_ceil(GROUP_LEN) - 334 / GROUP_LEN);
+        assert_eq!(directory.groups.len(), 1_000_usize.div_ceil(PAGES_PER_GROUP) - 334 / PAGES_PER_GROUP);
         (0..700).for_each(|_| directory.pop_front());
         assert!(directory.len() == 0 && values(&directory).is_empty() && directory.groups.len() <= 1);
     }

@@ -60,41 +60,42 @@ impl<T: Clone> PagedSlab<T> {
 
     /// Stores `value` in a free slot in O(1). Copies the slot's page if a snapshot shares that page.
     pub(crate) fn insert(&mut self, value: T) -> StorageSlot {
-        let number = self.find_or_add_vacant_page();
-        let page = self.pages.get_mut(number).expect("the page exists");
+        let page_number = self.find_or_add_vacant_page();
+        let page = self.pages.get_mut(page_number).expect("the page exists");
         let offset = page.first_free_offset().expect("the page has a free slot");
         page.put(offset, value);
         if page.first_free_offset().is_none() {
-            self.pages_with_vacancy.remove(&number);
+            self.pages_with_vacancy.remove(&page_number);
         }
         self.len += 1;
-        slot_of(number, offset)
+        slot_of(page_number, offset)
     }
 
     /// Stores `value` after the highest slot ever used, so that slot order is insertion order. A slab must
     /// use either this method or [`PagedSlab::insert`], never both.
     pub(crate) fn append(&mut self, value: T) -> StorageSlot {
-        let (number, offset) = page_and_offset(self.next_append_slot);
-        if number == self.pages.len() {
+        let (page_number, offset) = page_and_offset(self.next_append_slot);
+        if page_number == self.pages.len() {
             self.pages.push(Page::new());
         }
-        self.pages.get_mut(number).expect("the page exists").put(offset, value);
+        self.pages.get_mut(page_number).expect("the page exists").put(offset, value);
         self.len += 1;
         self.next_append_slot += 1;
-        slot_of(number, offset)
+        slot_of(page_number, offset)
     }
 
     pub(crate) fn remove(&mut self, slot: StorageSlot) -> Option<T> {
         self.get(slot)?;
-        let (number, offset) = page_and_offset(slot);
-        let page = self.pages.get_mut(number)?;
+        let (page_number, offset) = page_and_offset(slot);
+        let page = self.pages.get_mut(page_number)?;
         if page.first_free_offset().is_none() {
-            self.pages_with_vacancy.insert(number);
+            self.pages_with_vacancy.insert(page_number);
         }
         self.len -= 1;
         let record = page.take(offset);
         if page.len() == 0
-            && let Some(previous) = self.spare_page.replace(number).filter(|&previous| previous != number)
+            && let Some(previous) =
+                self.spare_page.replace(page_number).filter(|&previous| previous != page_number)
             && self.pages.get(previous).is_some_and(|page| page.len() == 0)
         {
             let empty_page = self.empty_page.get_or_insert_with(|| Arc::new(Page::new()));
@@ -183,20 +184,20 @@ impl<T> SlabSnapshot<T> {
             *start += page.len();
             Some((page_start, page.occupied_mask()))
         });
-        SlotRanks { starts: starts.collect() }
+        SlotRanks { first_rank_and_mask_by_page: starts.collect() }
     }
 }
 
 /// Maps each occupied slot of a [`SlabSnapshot`] to the number of occupied slots before it.
 pub(crate) struct SlotRanks {
     /// For each page, the number of records in earlier pages and a bit mask of its occupied slots.
-    starts: Vec<(u32, u32)>,
+    first_rank_and_mask_by_page: Vec<(u32, u32)>,
 }
 
 impl SlotRanks {
     pub(crate) fn rank_of(&self, slot: StorageSlot) -> u32 {
         let (page, offset) = page_and_offset(slot);
-        let (start, occupied) = self.starts[page];
+        let (start, occupied) = self.first_rank_and_mask_by_page[page];
         start + (occupied & ((1 << offset) - 1)).count_ones()
     }
 }
@@ -207,42 +208,42 @@ mod tests {
 
     #[test]
     fn reuses_free_slots_lowest_page_first() {
-        let mut pages = PagedSlab::default();
-        (0..200).for_each(|number| assert_eq!(pages.insert(number), number));
+        let mut slab = PagedSlab::default();
+        (0..200).for_each(|number| assert_eq!(slab.insert(number), number));
         for slot in [150, 70, 75] {
-            assert_eq!(pages.remove(slot), Some(slot));
-            assert_eq!(pages.remove(slot), None);
+            assert_eq!(slab.remove(slot), Some(slot));
+            assert_eq!(slab.remove(slot), None);
         }
-        assert_eq!([(); 4].map(|()| pages.insert(0)), [70, 75, 150, 200]);
-        assert_eq!(pages.len(), 201);
-        assert_eq!(pages.get(100_000), None);
+        assert_eq!([(); 4].map(|()| slab.insert(0)), [70, 75, 150, 200]);
+        assert_eq!(slab.len(), 201);
+        assert_eq!(slab.get(100_000), None);
     }
 
     #[test]
     fn snapshot_ignores_later_changes() {
-        let mut pages = PagedSlab::default();
-        (0..130).for_each(|number| _ = pages.insert(number));
-        let snapshot = pages.snapshot();
-        *pages.at_mut(3) = 1_000;
-        pages.remove(31);
-        pages.insert(2_000);
-        pages.insert(3_000);
+        let mut slab = PagedSlab::default();
+        (0..130).for_each(|number| _ = slab.insert(number));
+        let snapshot = slab.snapshot();
+        *slab.at_mut(3) = 1_000;
+        slab.remove(31);
+        slab.insert(2_000);
+        slab.insert(3_000);
         assert_eq!(snapshot.iter().copied().collect::<Vec<_>>(), (0..130).collect::<Vec<_>>());
-        assert_eq!((snapshot.len(), *snapshot.at(3), *pages.at_mut(3)), (130, 3, 1_000));
+        assert_eq!((snapshot.len(), *snapshot.at(3), *slab.at_mut(3)), (130, 3, 1_000));
     }
 
     #[test]
     fn diff_covers_only_modified_pages() {
-        let mut pages = PagedSlab::default();
+        let mut slab = PagedSlab::default();
         for number in 0..100_000 {
-            pages.insert(number);
+            slab.insert(number);
         }
-        let old = pages.snapshot();
-        *pages.at_mut(70_000) = 7;
-        pages.remove(99_999);
-        pages.insert(100_000);
-        pages.insert(100_001);
-        let new = pages.snapshot();
+        let old = slab.snapshot();
+        *slab.at_mut(70_000) = 7;
+        slab.remove(99_999);
+        slab.insert(100_000);
+        slab.insert(100_001);
+        let new = slab.snapshot();
         let changed = new.diff(&old).filter(|(_, old, new)| old != new).collect::<Vec<_>>();
         let expected = [
             (70_000, Some(&70_000), Some(&7)),
@@ -256,11 +257,11 @@ mod tests {
     }
 
     #[test]
-    fn ranks_are_dense() {
-        let mut pages = PagedSlab::default();
-        (0..300).for_each(|number| _ = pages.insert(number));
-        (0..300).filter(|slot| slot % 3 != 0).for_each(|slot| _ = pages.remove(slot));
-        let ranks = pages.snapshot().ranks();
+    fn ranks_number_occupied_slots_consecutively() {
+        let mut slab = PagedSlab::default();
+        (0..300).for_each(|number| _ = slab.insert(number));
+        (0..300).filter(|slot| slot % 3 != 0).for_each(|slot| _ = slab.remove(slot));
+        let ranks = slab.snapshot().ranks();
         (0..100).for_each(|rank| assert_eq!(ranks.rank_of(rank * 3), rank));
     }
 }

@@ -10,12 +10,12 @@ use crate::types::{ReservationId, UnixMillis};
 #[derive(Default)]
 pub(crate) struct PendingTaskIndex {
     /// Reservations with at least one open payment attempt.
-    sagas: BTreeSet<ReservationId>,
+    open_sagas: BTreeSet<ReservationId>,
     /// The [`StorageSlot`]s of the open refunds, by reservation. A refund can outlive its reservation.
-    refunds: BTreeMap<ReservationId, BTreeSet<StorageSlot>>,
+    refunds_by_reservation: BTreeMap<ReservationId, BTreeSet<StorageSlot>>,
     /// The orders whose payment must be read from the provider, by reservation. An order can outlive its
     /// reservation too.
-    syncs: BTreeMap<ReservationId, BTreeSet<StorageSlot>>,
+    order_syncs: BTreeMap<ReservationId, BTreeSet<StorageSlot>>,
     /// When to stop polling each succeeded refund. Such a refund is polled because it can still fail at the
     /// buyer's bank. Entries may be stale, so callers must check the refund itself.
     refund_poll_expiries: BTreeSet<(UnixMillis, ReservationId)>,
@@ -26,26 +26,31 @@ pub(crate) struct PendingTaskIndex {
 impl PendingTaskIndex {
     pub(crate) fn update_saga(&mut self, reservation: ReservationId, is_open: bool) {
         if is_open {
-            self.sagas.insert(reservation);
+            self.open_sagas.insert(reservation);
         } else {
-            self.sagas.remove(&reservation);
+            self.open_sagas.remove(&reservation);
         }
         self.changed_reservations.insert(reservation);
     }
 
     pub(crate) fn update_refund(&mut self, reservation: ReservationId, refund: StorageSlot, is_open: bool) {
-        set_membership(&mut self.refunds, reservation, refund, is_open);
+        set_membership(&mut self.refunds_by_reservation, reservation, refund, is_open);
         self.changed_reservations.insert(reservation);
     }
 
-    pub(crate) fn update_sync(&mut self, reservation: ReservationId, order: StorageSlot, is_pending: bool) {
-        set_membership(&mut self.syncs, reservation, order, is_pending);
+    pub(crate) fn update_order_sync(
+        &mut self,
+        reservation: ReservationId,
+        order: StorageSlot,
+        is_pending: bool,
+    ) {
+        set_membership(&mut self.order_syncs, reservation, order, is_pending);
         self.changed_reservations.insert(reservation);
     }
 
     /// Iterates over the reservation's orders whose payment must be read from the provider.
     pub(crate) fn orders_to_sync(&self, reservation: ReservationId) -> impl Iterator<Item = StorageSlot> {
-        self.syncs.get(&reservation).into_iter().flatten().copied()
+        self.order_syncs.get(&reservation).into_iter().flatten().copied()
     }
 
     /// Records when to stop polling a succeeded refund that belongs to `reservation`.
@@ -59,7 +64,7 @@ impl PendingTaskIndex {
 
     /// Removes the earliest refund poll expiry that is due by `now`. Marks its reservation as changed and
     /// returns the reservation's id.
-    pub(crate) fn pop_expired(&mut self, now: UnixMillis) -> Option<ReservationId> {
+    pub(crate) fn pop_expired_refund_poll(&mut self, now: UnixMillis) -> Option<ReservationId> {
         self.refund_poll_expiries.first().filter(|(expires_at, _)| *expires_at <= now)?;
         let (_, reservation) = self.refund_poll_expiries.pop_first()?;
         self.changed_reservations.insert(reservation);
@@ -67,7 +72,7 @@ impl PendingTaskIndex {
     }
 
     pub(crate) fn open_refunds(&self, reservation: ReservationId) -> impl Iterator<Item = StorageSlot> {
-        self.refunds.get(&reservation).into_iter().flatten().copied()
+        self.refunds_by_reservation.get(&reservation).into_iter().flatten().copied()
     }
 
     /// Iterates in id order over the reservations that need a provider call, starting after the id `after`.
@@ -76,9 +81,9 @@ impl PendingTaskIndex {
         after: Option<ReservationId>,
     ) -> impl Iterator<Item = ReservationId> {
         let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
-        let mut sagas = self.sagas.range(range).copied().peekable();
-        let mut refunds = self.refunds.range(range).map(|(&id, _)| id).peekable();
-        let mut syncs = self.syncs.range(range).map(|(&id, _)| id).peekable();
+        let mut sagas = self.open_sagas.range(range).copied().peekable();
+        let mut refunds = self.refunds_by_reservation.range(range).map(|(&id, _)| id).peekable();
+        let mut syncs = self.order_syncs.range(range).map(|(&id, _)| id).peekable();
         std::iter::from_fn(move || {
             let next = *[sagas.peek(), refunds.peek(), syncs.peek()].into_iter().flatten().min()?;
             syncs.next_if_eq(&next);
@@ -141,10 +146,10 @@ mod tests {
         [(1, 20), (2, 10), (1, 20)].into_iter().for_each(|(number, expires_at)| {
             index.add_refund_poll_expiry(id(number), UnixMillis(expires_at))
         });
-        assert_eq!(index.pop_expired(UnixMillis(9)), None);
-        assert_eq!(index.pop_expired(UnixMillis(20)), Some(id(2)));
-        assert_eq!(index.pop_expired(UnixMillis(20)), Some(id(1)));
-        assert_eq!(index.pop_expired(UnixMillis(20)), None);
+        assert_eq!(index.pop_expired_refund_poll(UnixMillis(9)), None);
+        assert_eq!(index.pop_expired_refund_poll(UnixMillis(20)), Some(id(2)));
+        assert_eq!(index.pop_expired_refund_poll(UnixMillis(20)), Some(id(1)));
+        assert_eq!(index.pop_expired_refund_poll(UnixMillis(20)), None);
         assert_eq!(index.take_changed().into_iter().collect::<Vec<_>>(), [1, 2].map(id));
     }
 

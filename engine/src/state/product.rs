@@ -32,7 +32,7 @@ pub(crate) struct Product {
     pub(crate) archived_at: Option<UnixMillis>,
     /// This shard's number for the product's group. A group is all products whose ids are equal up to the
     /// first dot.
-    pub(crate) group: u32,
+    pub(crate) group_number: u32,
     /// The keyed hash of the id.
     pub(crate) id_hash: u64,
     /// The cached digest of the id, sale terms and details, which rarely change.
@@ -73,7 +73,7 @@ impl Product {
             frozen: false,
             archived: false,
             archived_at: None,
-            group: 0,
+            group_number: 0,
             id_hash: 0,
             tracking: ChangeTracking::default(),
         }
@@ -102,7 +102,7 @@ impl Product {
         if let Some(lane) = &mut self.lane
             && stock.available > self.stock.available
         {
-            lane.gain_count = lane.gain_count.saturating_add(1);
+            lane.stock_increase_count = lane.stock_increase_count.saturating_add(1);
         }
         self.stock = Stock { version: self.stock.version, ..stock };
     }
@@ -125,10 +125,10 @@ impl Product {
         }
     }
 
-    /// Returns whether the product was archived at or before `archived_by`, has no held units and is not
+    /// Returns whether the product was archived at or before `cutoff`, has no held units and is not
     /// frozen.
-    pub(crate) fn is_sale_finished(&self, archived_by: UnixMillis) -> bool {
-        self.archived_at.is_some_and(|time| time <= archived_by) && self.stock.held == 0 && !self.frozen
+    pub(crate) fn is_sale_finished(&self, cutoff: UnixMillis) -> bool {
+        self.archived_at.is_some_and(|time| time <= cutoff) && self.stock.held == 0 && !self.frozen
     }
 
     /// Returns the refusal for a command that the product's payment mode does not support.
@@ -142,7 +142,7 @@ impl Product {
             terms: self.terms.clone(),
             details: self.details.clone(),
             revision: self.revision,
-            lane: Extension(self.lane.as_deref().map(Lane::share)),
+            lane: Extension(self.lane.as_deref().map(Lane::info)),
             status: self.status(now),
             stock: self.stock,
             created_at: self.created_at,
@@ -185,8 +185,8 @@ pub(crate) fn digest_of_catalog_data(
 /// All products of a shard. They are never removed, so slots are in creation order.
 #[derive(Default)]
 pub(crate) struct Products {
-    pages: PagedSlab<Product>,
-    index: HashIndex,
+    records: PagedSlab<Product>,
+    id_hash_index: HashIndex,
     by_id: BTreeMap<ProductId, StorageSlot>,
     /// Each group's number and oldest product.
     groups: BTreeMap<String, (u32, StorageSlot)>,
@@ -207,25 +207,25 @@ pub(crate) struct Products {
 
 impl Products {
     pub(crate) fn len(&self) -> usize {
-        self.pages.len()
+        self.records.len()
     }
 
     /// Finds a product by id. Skips hashing and lookup for the product that changed last.
     pub(crate) fn find(&self, secret: &[u8; 16], id: &str) -> Option<StorageSlot> {
-        let is_match = |slot| &*self.pages.at(slot).id == id;
+        let is_match = |slot| &*self.records.at(slot).id == id;
         self.last_changed
             .filter(|&slot| is_match(slot))
-            .or_else(|| self.index.find(hashing::hash_text(secret, id), is_match))
+            .or_else(|| self.id_hash_index.find(hashing::hash_text(secret, id), is_match))
     }
 
     pub(crate) fn at(&self, slot: StorageSlot) -> &Product {
-        self.pages.at(slot)
+        self.records.at(slot)
     }
 
     /// Returns a product for writing, increments its stock version and marks it as changed.
     pub(crate) fn mark_changed_mut(&mut self, slot: StorageSlot) -> &mut Product {
         self.last_changed = Some(slot);
-        let product = self.pages.at_mut(slot);
+        let product = self.records.at_mut(slot);
         product.stock.version = product.stock.version.saturating_add(1);
         if !std::mem::replace(&mut product.tracking.is_dirty, true) {
             self.dirty_slots.push(slot);
@@ -250,7 +250,7 @@ impl Products {
 
     /// Returns a product for a change that clients cannot see. Does not increment the stock version.
     pub(crate) fn mark_dirty_mut(&mut self, slot: StorageSlot) -> &mut Product {
-        let product = self.pages.at_mut(slot);
+        let product = self.records.at_mut(slot);
         if !std::mem::replace(&mut product.tracking.is_dirty, true) {
             self.dirty_slots.push(slot);
         }
@@ -274,13 +274,13 @@ impl Products {
     /// Adds a product. Its id must be unused.
     pub(crate) fn add(&mut self, secret: &[u8; 16], mut product: Product) -> StorageSlot {
         product.id_hash = hashing::hash_text(secret, &product.id);
-        product.group = self.find_or_add_group(product.id.group());
-        let has_waiting_lists = self.groups_with_waiting_lists.contains(&product.group);
+        product.group_number = self.find_or_add_group(product.id.group());
+        let has_waiting_lists = self.groups_with_waiting_lists.contains(&product.group_number);
         product.tracking =
             ChangeTracking { is_dirty: true, is_unreported: true, flushed_digest: 0, has_waiting_lists };
         let (id, hash) = (product.id.clone(), product.id_hash);
-        let slot = self.pages.insert(product);
-        self.index.insert(hash, slot);
+        let slot = self.records.insert(product);
+        self.id_hash_index.insert(hash, slot);
         self.by_id.insert(id, slot);
         self.dirty_slots.push(slot);
         self.unreported_slots.push(slot);
@@ -292,9 +292,9 @@ impl Products {
     /// [`Products::pop_waiting_list_recheck`] then returns each product of the group once, and again whenever
     /// that product changes.
     pub(crate) fn enable_waiting_list_checks(&mut self, slot: StorageSlot) {
-        if self.groups_with_waiting_lists.insert(self.at(slot).group) {
+        if self.groups_with_waiting_lists.insert(self.at(slot).group_number) {
             for member in self.same_group_slots(slot) {
-                self.pages.at_mut(member).tracking.has_waiting_lists = true;
+                self.records.at_mut(member).tracking.has_waiting_lists = true;
                 self.waiting_list_recheck_slots.push(member);
             }
         }
@@ -313,7 +313,7 @@ impl Products {
     }
 
     pub(crate) fn set_lane(&mut self, slot: StorageSlot, lane: Lane) {
-        self.groups_with_lanes.insert(self.at(slot).group);
+        self.groups_with_lanes.insert(self.at(slot).group_number);
         self.mark_dirty_mut(slot).lane = Some(Box::new(lane));
     }
 
@@ -323,12 +323,12 @@ impl Products {
 
     /// Returns whether any product of the group of `slot` has lanes.
     pub(crate) fn has_lanes_in_group_of(&self, slot: StorageSlot) -> bool {
-        self.groups_with_lanes.contains(&self.at(slot).group)
+        self.groups_with_lanes.contains(&self.at(slot).group_number)
     }
 
     /// Sets timers for the product's future opening and closing times.
     pub(crate) fn set_sale_timers(&mut self, slot: StorageSlot, now: UnixMillis) {
-        let product = self.pages.at(slot);
+        let product = self.records.at(slot);
         if product.archived {
             return;
         }
@@ -339,7 +339,7 @@ impl Products {
 
     /// Removes the timers set by [`Products::set_sale_timers`].
     pub(crate) fn clear_sale_timers(&mut self, slot: StorageSlot) {
-        let product = self.pages.at(slot);
+        let product = self.records.at(slot);
         for time in open_and_close_times(&product.terms) {
             self.sale_timers.remove(&(time, product.id.clone()));
         }
@@ -367,7 +367,7 @@ impl Products {
     /// Updates the state hash for the products that changed.
     pub(crate) fn flush_digests(&mut self, state_hash: &mut DigestSum) {
         for slot in self.dirty_slots.drain(..) {
-            let product = self.pages.at_mut(slot);
+            let product = self.records.at_mut(slot);
             let new_digest = product.digest();
             state_hash.replace(product.tracking.flushed_digest, new_digest);
             product.tracking =
@@ -378,17 +378,17 @@ impl Products {
     /// Returns the products that changed since the last call.
     pub(crate) fn take_changed(&mut self) -> Vec<StorageSlot> {
         let unreported = std::mem::take(&mut self.unreported_slots);
-        unreported.iter().for_each(|&slot| self.pages.at_mut(slot).tracking.is_unreported = false);
+        unreported.iter().for_each(|&slot| self.records.at_mut(slot).tracking.is_unreported = false);
         unreported
     }
 
     pub(crate) fn iter_by_id(&self) -> impl Iterator<Item = &Product> {
-        self.by_id.values().map(|&slot| self.pages.at(slot))
+        self.by_id.values().map(|&slot| self.records.at(slot))
     }
 
     /// Returns the products of a group, in id order.
     pub(crate) fn group_slots(&self, group: &GroupId) -> Vec<StorageSlot> {
-        group.members(&self.by_id, None).copied().collect()
+        group.products_in(&self.by_id, None).copied().collect()
     }
 
     /// Iterates over the products that share a group with the product in `slot`, including that product.
@@ -399,7 +399,10 @@ impl Products {
     fn same_group_slots(&self, slot: StorageSlot) -> Vec<StorageSlot> {
         // An id that starts with a dot has no valid group name.
         let group = GroupId::new(self.at(slot).id.group()).ok();
-        group.map_or_else(|| self.scan_group_slots(self.at(slot).group), |group| self.group_slots(&group))
+        group.map_or_else(
+            || self.scan_group_slots(self.at(slot).group_number),
+            |group| self.group_slots(&group),
+        )
     }
 
     /// Returns the group's oldest product.
@@ -409,11 +412,11 @@ impl Products {
 
     /// Returns the products of a group by scanning all products.
     fn scan_group_slots(&self, group: u32) -> Vec<StorageSlot> {
-        self.snapshot().slots_where(|product| product.group == group)
+        self.snapshot().slots_where(|product| product.group_number == group)
     }
 
     pub(crate) fn snapshot(&self) -> SlabSnapshot<Product> {
-        self.pages.snapshot()
+        self.records.snapshot()
     }
 
     /// Returns the number of the group `name`, creating the group if needed. A new group records the next

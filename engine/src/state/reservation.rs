@@ -131,13 +131,13 @@ impl Reservation {
 /// All live and retained reservations of a shard.
 #[derive(Default)]
 pub(crate) struct Reservations {
-    pages: PagedSlab<Reservation>,
+    records: PagedSlab<Reservation>,
     index: HashIndex,
 }
 
 impl Reservations {
     pub(crate) fn find(&self, id: ReservationId) -> Option<StorageSlot> {
-        self.index.find(hashing::hash_random_bits(id.random_bits()), |slot| self.pages.at(slot).id == id)
+        self.index.find(hashing::hash_random_bits(id.random_bits()), |slot| self.records.at(slot).id == id)
     }
 
     pub(crate) fn prefetch(&self, ids: impl Iterator<Item = ReservationId>) {
@@ -152,17 +152,17 @@ impl Reservations {
     }
 
     pub(crate) fn at(&self, slot: StorageSlot) -> &Reservation {
-        self.pages.at(slot)
+        self.records.at(slot)
     }
 
     pub(crate) fn at_mut(&mut self, slot: StorageSlot) -> &mut Reservation {
-        self.pages.at_mut(slot)
+        self.records.at_mut(slot)
     }
 
     /// Adds a reservation. Its id must be unused.
     pub(crate) fn add(&mut self, reservation: Reservation) -> StorageSlot {
         let hash = hashing::hash_random_bits(reservation.id.random_bits());
-        let slot = self.pages.insert(reservation);
+        let slot = self.records.insert(reservation);
         self.index.insert(hash, slot);
         slot
     }
@@ -173,21 +173,21 @@ impl Reservations {
     }
 
     pub(crate) fn finish_bulk_insert(&mut self) -> Result<(), DuplicateKey> {
-        self.index.finish_bulk_insert(|a, b| self.pages.at(a).id == self.pages.at(b).id)
+        self.index.finish_bulk_insert(|a, b| self.records.at(a).id == self.records.at(b).id)
     }
 
     pub(crate) fn remove(&mut self, slot: StorageSlot) -> Option<Reservation> {
-        let removed = self.pages.remove(slot)?;
+        let removed = self.records.remove(slot)?;
         self.index.remove(hashing::hash_random_bits(removed.id.random_bits()), slot);
         Some(removed)
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.pages.len()
+        self.records.len()
     }
 
     pub(crate) fn snapshot(&self) -> SlabSnapshot<Reservation> {
-        self.pages.snapshot()
+        self.records.snapshot()
     }
 }
 

@@ -228,25 +228,25 @@ impl Saga {
     }
 
     /// Returns the attempt with this number, starting at 1.
-    pub(crate) fn get(&self, attempt_number: u8) -> Option<&PaymentAttempt> {
+    pub(crate) fn attempt(&self, attempt_number: u8) -> Option<&PaymentAttempt> {
         self.attempts.get(usize::from(attempt_number).checked_sub(1)?)
     }
 
-    pub(crate) fn get_mut(&mut self, attempt_number: u8) -> Option<&mut PaymentAttempt> {
+    pub(crate) fn attempt_mut(&mut self, attempt_number: u8) -> Option<&mut PaymentAttempt> {
         self.attempts.get_mut(usize::from(attempt_number).checked_sub(1)?)
     }
 
-    pub(crate) fn enumerate(&self) -> impl Iterator<Item = (u8, &PaymentAttempt)> {
+    pub(crate) fn numbered_attempts(&self) -> impl Iterator<Item = (u8, &PaymentAttempt)> {
         (1..).zip(&self.attempts)
     }
 
     /// Iterates over [`PaymentAttempt::open_until`] of the attempts, skipping `None`.
-    pub(crate) fn open_until(&self) -> impl Iterator<Item = UnixMillis> {
+    pub(crate) fn open_until_times(&self) -> impl Iterator<Item = UnixMillis> {
         self.attempts.iter().filter_map(PaymentAttempt::open_until)
     }
 
     pub(crate) fn is_open(&self, now: UnixMillis) -> bool {
-        self.open_until().any(|until| now < until)
+        self.open_until_times().any(|until| now < until)
     }
 
     /// Returns when a `Paying` reservation times out. That is the last attempt's timeout if the attempt can

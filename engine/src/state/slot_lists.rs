@@ -26,14 +26,14 @@ pub(crate) struct SlotLists {
 impl SlotLists {
     pub(crate) fn push(&mut self, first: &mut StorageSlot, slot: StorageSlot) {
         if *first == NO_SLOT {
-            *self.links.at_mut(slot) = Link { previous: slot, next: slot };
+            *self.links.get_or_allocate_mut(slot) = Link { previous: slot, next: slot };
             *first = slot;
             return;
         }
         let last = self.link(*first).previous;
-        *self.links.at_mut(slot) = Link { previous: last, next: *first };
-        self.links.at_mut(last).next = slot;
-        self.links.at_mut(*first).previous = slot;
+        *self.links.get_or_allocate_mut(slot) = Link { previous: last, next: *first };
+        self.links.get_or_allocate_mut(last).next = slot;
+        self.links.get_or_allocate_mut(*first).previous = slot;
     }
 
     /// Removes `slot` from the list. Does nothing if the slot is in no list.
@@ -42,13 +42,13 @@ impl SlotLists {
         if next == NO_SLOT {
             return;
         }
-        *self.links.at_mut(slot) = Link::default();
+        *self.links.get_or_allocate_mut(slot) = Link::default();
         if next == slot {
             *first = NO_SLOT;
             return;
         }
-        self.links.at_mut(previous).next = next;
-        self.links.at_mut(next).previous = previous;
+        self.links.get_or_allocate_mut(previous).next = next;
+        self.links.get_or_allocate_mut(next).previous = previous;
         if *first == slot {
             *first = next;
         }
@@ -77,7 +77,7 @@ impl SlotLists {
     }
 
     /// Frees each chunk of `links` whose slots are all outside any list.
-    pub(crate) fn release_unused(&mut self) {
+    pub(crate) fn release_unused_memory(&mut self) {
         self.links.release_unused(|link| link.next == NO_SLOT);
     }
 
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keeps_order_and_removes_anywhere() {
+    fn list_keeps_insertion_order_after_removals_at_any_position() {
         let (mut lists, mut first) = (SlotLists::default(), NO_SLOT);
         [3, 1, 2_000, 7].into_iter().for_each(|slot| lists.push(&mut first, slot));
         assert_eq!(lists.iter(first).collect::<Vec<_>>(), [3, 1, 2_000, 7]);

@@ -10,7 +10,7 @@ use crate::types::view::{OrderStatus, ReservationStatus};
 
 #[derive(Default)]
 pub(crate) struct StatsByProduct {
-    pages: PagedSlab<TrackedStats>,
+    stats_by_slot: PagedSlab<TrackedStats>,
     changed_products: Vec<StorageSlot>,
 }
 
@@ -81,7 +81,7 @@ impl StatsByProduct {
     pub(crate) fn take_changed(&mut self) -> Vec<(StorageSlot, SalesStats)> {
         let changed = std::mem::take(&mut self.changed_products);
         let take_stats = |slot| {
-            let entry = self.pages.at_mut(slot);
+            let entry = self.stats_by_slot.at_mut(slot);
             entry.is_changed = false;
             (slot, entry.stats.clone())
         };
@@ -90,10 +90,10 @@ impl StatsByProduct {
 
     fn stats_to_update(&mut self, product: StorageSlot) -> &mut SalesStats {
         // Products are never removed, so their slots have no gaps.
-        while self.pages.len() <= product as usize {
-            self.pages.insert(TrackedStats::default());
+        while self.stats_by_slot.len() <= product as usize {
+            self.stats_by_slot.insert(TrackedStats::default());
         }
-        let entry = self.pages.at_mut(product);
+        let entry = self.stats_by_slot.at_mut(product);
         if !std::mem::replace(&mut entry.is_changed, true) {
             self.changed_products.push(product);
         }

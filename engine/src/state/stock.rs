@@ -39,8 +39,8 @@ pub(crate) fn move_units(
     Ok(())
 }
 
-fn counter_mut(stock: &mut Stock, pool: StockCounter) -> &mut u64 {
-    match pool {
+fn counter_mut(stock: &mut Stock, counter: StockCounter) -> &mut u64 {
+    match counter {
         StockCounter::Available => &mut stock.available,
         StockCounter::Held => &mut stock.held,
         StockCounter::Sold => &mut stock.sold,
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn inconsistent_stock_is_unchanged() {
+    fn move_fails_and_leaves_inconsistent_stock_unchanged() {
         for mut counters in [stock(10, 7, 2, 2), stock(2, u64::MAX, 2, 1), stock(u64::MAX, u64::MAX, 0, 0)] {
             let before = counters;
             assert_eq!(
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn overdraw_is_rejected() {
+    fn moving_more_units_than_source_has_is_rejected() {
         let mut counters = stock(10, 7, 2, 1);
         assert_eq!(
             move_units(&mut counters, StockCounter::Held, StockCounter::Sold, 3),

@@ -13,7 +13,7 @@ use crate::types::UnixMillis;
 
 /// The reservations with the same deadline.
 struct DeadlineBucket {
-    first: StorageSlot,
+    first_slot: StorageSlot,
     count: u32,
 }
 
@@ -37,9 +37,11 @@ impl ReservationTimers {
         let mut last = self.deadlines.last_entry().filter(|last| *last.key() == deadline);
         let bucket = match &mut last {
             Some(last) => last.get_mut(),
-            None => self.deadlines.entry(deadline).or_insert(DeadlineBucket { first: NO_SLOT, count: 0 }),
+            None => {
+                self.deadlines.entry(deadline).or_insert(DeadlineBucket { first_slot: NO_SLOT, count: 0 })
+            }
         };
-        self.lists.push(&mut bucket.first, slot);
+        self.lists.push(&mut bucket.first_slot, slot);
         bucket.count += 1;
     }
 
@@ -48,9 +50,9 @@ impl ReservationTimers {
         if !self.lists.contains(slot) {
             return;
         }
-        self.lists.remove(&mut bucket.first, slot);
+        self.lists.remove(&mut bucket.first_slot, slot);
         bucket.count = bucket.count.saturating_sub(1);
-        if bucket.first == NO_SLOT {
+        if bucket.first_slot == NO_SLOT {
             self.deadlines.remove(&deadline);
         }
     }
@@ -75,16 +77,16 @@ impl ReservationTimers {
     }
 
     pub(crate) fn slots_due_at(&self, due_at: UnixMillis) -> impl Iterator<Item = StorageSlot> {
-        let first = self.deadlines.get(&due_at).map_or(NO_SLOT, |bucket| bucket.first);
+        let first = self.deadlines.get(&due_at).map_or(NO_SLOT, |bucket| bucket.first_slot);
         self.lists.iter(first)
     }
 
     /// Removes all remaining timers with this deadline.
-    pub(crate) fn clear(&mut self, deadline: UnixMillis) {
+    pub(crate) fn clear_deadline(&mut self, deadline: UnixMillis) {
         let Some(mut bucket) = self.deadlines.remove(&deadline) else { return };
-        while bucket.first != NO_SLOT {
-            let slot = bucket.first;
-            self.lists.remove(&mut bucket.first, slot);
+        while bucket.first_slot != NO_SLOT {
+            let slot = bucket.first_slot;
+            self.lists.remove(&mut bucket.first_slot, slot);
         }
     }
 
@@ -103,8 +105,8 @@ impl ReservationTimers {
         self.lists.remove(&mut self.retained_head, slot);
     }
 
-    pub(crate) fn release_unused(&mut self) {
-        self.lists.release_unused();
+    pub(crate) fn release_unused_memory(&mut self) {
+        self.lists.release_unused_memory();
     }
 
     /// Iterates over the retained reservations, oldest first.
@@ -142,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn restarted_retention_ends_last() {
+    fn restarting_retention_moves_a_slot_to_the_back() {
         let mut timers = ReservationTimers::default();
         (0..3).for_each(|slot| timers.start_retention(slot));
         timers.start_retention(0);
@@ -152,10 +154,10 @@ mod tests {
     }
 
     #[test]
-    fn clear_removes_all_timers() {
+    fn clearing_a_deadline_removes_all_its_timers() {
         let mut timers = ReservationTimers::default();
         (0..3).for_each(|slot| timers.arm(UnixMillis(10), slot));
-        timers.clear(UnixMillis(10));
+        timers.clear_deadline(UnixMillis(10));
         assert_eq!(timers.next_deadline(), None);
         assert_eq!(timers.check_armed(UnixMillis(10), 1), Err(InvariantViolation));
     }

@@ -136,7 +136,9 @@ impl BuyerUsage {
                 let index = entries.partition_point(|other| other.key < entry.key);
                 entries.insert(index, entry);
             }
-            BuyerUsage::Few(entries) => *self = BuyerUsage::Many(Box::new(UsageTree::new(entries, entry))),
+            BuyerUsage::Few(entries) => {
+                *self = BuyerUsage::Many(Box::new(UsageTree::new_entry(entries, entry)))
+            }
             BuyerUsage::Many(tree) => {
                 tree.entries.insert(entry.key, entry);
             }
@@ -164,7 +166,7 @@ impl BuyerUsage {
 }
 
 impl UsageTree {
-    fn new(entries: &[ProductUsage], new: ProductUsage) -> UsageTree {
+    fn new_entry(entries: &[ProductUsage], new: ProductUsage) -> UsageTree {
         let mut tree = UsageTree::default();
         for entry in entries.iter().chain([&new]) {
             *tree.units_by_group.entry(entry.key.group).or_default() += u64::from(entry.units);
@@ -190,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn sums_stay_correct_while_growing_and_shrinking() {
+    fn unit_totals_stay_correct_as_entries_are_added_and_removed() {
         let mut usage = BuyerUsage::default();
         for number in (0..40).rev() {
             usage.add(key(number), 1);

@@ -168,7 +168,7 @@ mod tests {
     use crate::state::hashing::hash_random_bits;
 
     #[test]
-    fn agrees_with_a_sorted_map_through_growth_and_shrinkage() {
+    fn waiters_match_btree_map_after_inserts_and_removals() {
         let (mut waiting, mut expected) = (SortedWaiters::default(), BTreeMap::new());
         for step in 0..40_000_u64 {
             let random = hash_random_bits(step);

@@ -75,37 +75,44 @@ pub(crate) struct QueueRecord {
 /// released slots alone would be too low, because fast buyers finish first.
 #[derive(Clone, Copy, Default, Encode, Decode)]
 pub(crate) struct AdmissionSlotUsage {
-    pub(crate) active: u32,
+    pub(crate) active_count: u32,
     busy_ms: u64,
-    releases: u64,
+    release_count: u64,
     updated_at: UnixMillis,
 }
 
 impl AdmissionSlotUsage {
     pub(crate) fn acquire(&mut self, now: UnixMillis) {
         (self.busy_ms, self.updated_at) = (self.busy_ms_at(now), now);
-        self.active = self.active.saturating_add(1);
+        self.active_count = self.active_count.saturating_add(1);
     }
 
     pub(crate) fn release(&mut self, now: UnixMillis, max_active: u32) {
         (self.busy_ms, self.updated_at) = (self.busy_ms_at(now), now);
-        self.active = self.active.saturating_sub(1);
-        self.releases = self.releases.saturating_add(1);
+        self.active_count = self.active_count.saturating_sub(1);
+        self.release_count = self.release_count.saturating_add(1);
         // Halve both totals to give recent admissions more weight. Unused admissions expire in waves of up to
         // `max_active`, so halve only after several waves.
-        if self.releases >= 8 * u64::from(max_active.max(32)) {
-            (self.busy_ms, self.releases) = (self.busy_ms / 2, self.releases / 2);
+        if self.release_count >= 8 * u64::from(max_active.max(32)) {
+            (self.busy_ms, self.release_count) = (self.busy_ms / 2, self.release_count / 2);
         }
     }
 
-    /// Returns the mean time for which a buyer keeps a slot, capped at `admission` (the time that a buyer is
+    /// Returns the mean time for which a buyer keeps a slot, capped at `admission_duration` (the time that a buyer is
     /// allowed).
-    pub(crate) fn mean_occupancy_time(&self, now: UnixMillis, admission: DurationMillis) -> DurationMillis {
-        self.busy_ms_at(now).checked_div(self.releases).map_or(admission, DurationMillis).min(admission)
+    pub(crate) fn mean_occupancy_time(
+        &self,
+        now: UnixMillis,
+        admission_duration: DurationMillis,
+    ) -> DurationMillis {
+        self.busy_ms_at(now)
+            .checked_div(self.release_count)
+            .map_or(admission_duration, DurationMillis)
+            .min(admission_duration)
     }
 
     fn busy_ms_at(&self, now: UnixMillis) -> u64 {
-        self.busy_ms.saturating_add(now.since(self.updated_at).0.saturating_mul(self.active.into()))
+        self.busy_ms.saturating_add(now.since(self.updated_at).0.saturating_mul(self.active_count.into()))
     }
 }
 
@@ -192,14 +199,14 @@ impl WaitingListEntry {
     }
 
     pub(crate) fn digest(&self) -> u64 {
-        let mix = DigestMixer::new(DigestKind::WaitingListEntry)
+        let mixer = DigestMixer::new(DigestKind::WaitingListEntry)
             .mix_bytes(self.buyer.as_bytes())
             .mix_u32_pair(self.list, self.status as u32)
             .mix_u64(self.sort_key)
             .mix_u64(self.deadline.0)
             .mix_u32_pair(self.product, self.quantity);
         let EntryIds { ticket, reservation } = self.ids();
-        let mix = ticket.map_or(mix, |ticket| mix.mix_bytes(&ticket));
-        reservation.map_or(mix, |id| mix.mix_u64(digest::id_digest(id.0))).finish()
+        let mixer = ticket.map_or(mixer, |ticket| mixer.mix_bytes(&ticket));
+        reservation.map_or(mixer, |id| mixer.mix_u64(digest::id_digest(id.0))).finish()
     }
 }

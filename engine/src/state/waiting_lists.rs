@@ -88,20 +88,20 @@ pub(crate) struct GroupLists {
 
 impl GroupLists {
     /// Returns the best supply among the group's products.
-    pub(crate) fn supply(&self) -> StockSupply {
+    pub(crate) fn best_supply(&self) -> StockSupply {
         self.supplies.first().map_or(StockSupply::SaleEnded, |&(supply, _)| supply)
     }
 
     /// Returns whether the product's supply changed.
     pub(crate) fn set_supply(&mut self, product: StorageSlot, supply: StockSupply) -> bool {
         let is_changed = self.supplies.insert((supply, product));
-        let all = [
+        let all_supplies = [
             StockSupply::Available,
             StockSupply::AvailableLater,
             StockSupply::SoldOut,
             StockSupply::SaleEnded,
         ];
-        for other in all.into_iter().filter(|&other| is_changed && other != supply) {
+        for other in all_supplies.into_iter().filter(|&other| is_changed && other != supply) {
             self.supplies.remove(&(other, product));
         }
         is_changed
@@ -127,7 +127,7 @@ pub(crate) struct WaitingLists {
     /// The lists whose schedule may be outdated.
     pub(crate) lists_to_reschedule: Vec<WaitingListId>,
     /// The lists whose record changed since the last [`WaitingLists::flush_digests`].
-    dirty_lists: BTreeSet<WaitingListId>,
+    lists_with_stale_digest: BTreeSet<WaitingListId>,
     /// The number of list steps that may still run during the current batch of commands.
     pub(crate) step_budget: usize,
 }
@@ -179,7 +179,7 @@ impl WaitingLists {
     }
 
     pub(crate) fn change_list(&mut self, id: WaitingListId) -> &mut WaitingList {
-        self.dirty_lists.insert(id);
+        self.lists_with_stale_digest.insert(id);
         self.reschedule(id);
         self.lists.at_mut(self.indexes[&id].list_slot)
     }
@@ -199,7 +199,7 @@ impl WaitingLists {
     /// Removes a list that was marked for deletion and has no entries left.
     pub(crate) fn remove_list(&mut self, id: WaitingListId, state_hash: &mut DigestSum) {
         self.set_schedule(id, ListSchedule::default());
-        self.dirty_lists.remove(&id);
+        self.lists_with_stale_digest.remove(&id);
         if let Some(index) = self.indexes.remove(&id) {
             state_hash.subtract(index.flushed_digest);
             self.lists.remove(index.list_slot);
@@ -208,7 +208,9 @@ impl WaitingLists {
 
     /// Updates the state hash for the lists whose record has changed since the last call.
     pub(crate) fn flush_digests(&mut self, state_hash: &mut DigestSum) {
-        while let Some(index) = self.dirty_lists.pop_first().and_then(|id| self.indexes.get_mut(&id)) {
+        while let Some(index) =
+            self.lists_with_stale_digest.pop_first().and_then(|id| self.indexes.get_mut(&id))
+        {
             let digest = self.lists.at(index.list_slot).digest();
             state_hash.replace(std::mem::replace(&mut index.flushed_digest, digest), digest);
         }

@@ -55,7 +55,7 @@ impl Batch {
     /// support that version must not apply the batch: see [`Shard::apply`](crate::Shard::apply).
     pub fn activated_state_machine_version(&self) -> Option<u16> {
         let versions = self.proposals.iter().filter_map(|proposal| match &proposal.command {
-            Command::UpgradeStateMachine(activate) => Some(activate.version),
+            Command::UpgradeStateMachine(upgrade) => Some(upgrade.version),
             _ => None,
         });
         versions.max()

@@ -148,7 +148,7 @@ pub struct UpgradeStateMachine {
 pub struct CasRegister {
     /// The number of writes so far.
     pub version: u64,
-    /// At most [`NODE_REGISTER_BYTES_MAX`](super::limits::NODE_REGISTER_BYTES_MAX) bytes.
+    /// At most [`CAS_REGISTER_BYTES_MAX`](super::limits::CAS_REGISTER_BYTES_MAX) bytes.
     pub value: Vec<u8>,
 }
 

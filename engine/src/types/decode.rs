@@ -64,12 +64,16 @@ mod tests {
     use super::*;
 
     #[derive(Debug)]
-    struct Inline(Fields);
+    struct InlineDecodedFields(Fields);
     type Fields = (Option<u32>, u64, [u8; 2]);
 
-    impl<C> Decode<C> for Inline {
-        fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Inline, DecodeError> {
-            Ok(Inline((option(decoder, |decoder| u32(decoder))?, u64(decoder)?, array(decoder)?)))
+    impl<C> Decode<C> for InlineDecodedFields {
+        fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<InlineDecodedFields, DecodeError> {
+            Ok(InlineDecodedFields((
+                option(decoder, |decoder| u32(decoder))?,
+                u64(decoder)?,
+                array(decoder)?,
+            )))
         }
     }
 
@@ -81,7 +85,7 @@ mod tests {
             bytes in prop::collection::vec(prop_oneof![0..=2_u8, 249..=255_u8, any::<u8>()], 0..24)
         ) {
             let config = bincode::config::standard();
-            let inline = bincode::decode_from_slice(&bytes, config).map(|(Inline(fields), len)| (fields, len));
+            let inline = bincode::decode_from_slice(&bytes, config).map(|(InlineDecodedFields(fields), len)| (fields, len));
             prop_assert_eq!(inline.ok(), bincode::decode_from_slice::<Fields, _>(&bytes, config).ok());
         }
     }

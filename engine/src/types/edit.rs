@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bincode::{Decode, Encode};
 
 use super::id::ReservationId;
-use super::limits::CHARGE_AMOUNT_MAX;
+use super::limits::EXTRA_CHARGE_AMOUNT_MAX;
 use super::metadata::{InvalidMetadata, Metadata};
 use super::money::AmountLimits;
 use super::text::BuyerId;
@@ -79,12 +79,12 @@ pub enum ChargeKind {
 }
 
 impl ChargeLine {
-    /// Returns whether the amount's magnitude is at most `CHARGE_AMOUNT_MAX` and its sign fits its kind. Zero
+    /// Returns whether the amount's magnitude is at most `EXTRA_CHARGE_AMOUNT_MAX` and its sign fits its kind. Zero
     /// is valid for every kind.
     pub fn is_valid(&self) -> bool {
         match self.kind {
-            ChargeKind::Discount => (-CHARGE_AMOUNT_MAX..=0).contains(&self.amount),
-            _ => (0..=CHARGE_AMOUNT_MAX).contains(&self.amount),
+            ChargeKind::Discount => (-EXTRA_CHARGE_AMOUNT_MAX..=0).contains(&self.amount),
+            _ => (0..=EXTRA_CHARGE_AMOUNT_MAX).contains(&self.amount),
         }
     }
 

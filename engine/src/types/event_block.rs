@@ -10,7 +10,7 @@ use super::time::UnixMillis;
 use crate::codec;
 
 /// The size at which a block is full. The last event appended may take the block past this size.
-const BLOCK_BYTES: usize = 60 << 10;
+const FULL_BLOCK_BYTES: usize = 60 << 10;
 
 /// One or more consecutive events of a shard. All replicas encode an event identically, but they may split
 /// their events into blocks differently.
@@ -29,9 +29,9 @@ impl EventBlock {
     /// not directly follow its last event.
     pub fn append(blocks: &mut Vec<EventBlock>, event: &Event) {
         let last = blocks.last().filter(|last| last.last_sequence().saturating_add(1) == event.sequence);
-        if last.is_none_or(|last| last.bytes.len() >= BLOCK_BYTES) {
+        if last.is_none_or(|last| last.bytes.len() >= FULL_BLOCK_BYTES) {
             // After a full block, more events are likely, so allocate the next block at its full size.
-            let bytes = Vec::with_capacity(if last.is_some() { BLOCK_BYTES + 4096 } else { 1024 });
+            let bytes = Vec::with_capacity(if last.is_some() { FULL_BLOCK_BYTES + 4096 } else { 1024 });
             blocks.push(EventBlock {
                 first_sequence: event.sequence,
                 event_count: 0,

@@ -82,7 +82,7 @@ mod tests {
         }
     }
 
-    fn reserve(random: u64, quantity: u32) -> Command {
+    fn reserve_command(random: u64, quantity: u32) -> Command {
         Command::Reserve(Reserve {
             reservation: ReservationId::new(ShardId(0), 1, random),
             order: OrderId::new(ShardId(0), 1, random),
@@ -98,17 +98,17 @@ mod tests {
     #[test]
     fn fingerprint_ignores_generated_ids() {
         let secret = [7; 16];
-        let first = IdempotencyFingerprint::new(&secret, &scope("k"), &reserve(1, 1));
-        assert_eq!(first, IdempotencyFingerprint::new(&secret, &scope("k"), &reserve(2, 1)));
+        let first = IdempotencyFingerprint::new(&secret, &scope("k"), &reserve_command(1, 1));
+        assert_eq!(first, IdempotencyFingerprint::new(&secret, &scope("k"), &reserve_command(2, 1)));
         assert_ne!(
             first.request_hash,
-            IdempotencyFingerprint::new(&secret, &scope("k"), &reserve(1, 2)).request_hash
+            IdempotencyFingerprint::new(&secret, &scope("k"), &reserve_command(1, 2)).request_hash
         );
         assert_ne!(
             first.scope_hash,
-            IdempotencyFingerprint::new(&secret, &scope("l"), &reserve(1, 1)).scope_hash
+            IdempotencyFingerprint::new(&secret, &scope("l"), &reserve_command(1, 1)).scope_hash
         );
-        assert_ne!(first, IdempotencyFingerprint::new(&[8; 16], &scope("k"), &reserve(1, 1)));
+        assert_ne!(first, IdempotencyFingerprint::new(&[8; 16], &scope("k"), &reserve_command(1, 1)));
     }
 
     #[test]
@@ -131,17 +131,17 @@ mod tests {
     #[test]
     fn fingerprint_is_stable_across_versions() {
         let IdempotencyFingerprint { scope_hash, request_hash } =
-            IdempotencyFingerprint::new(&[7; 16], &scope("k"), &reserve(1, 1));
+            IdempotencyFingerprint::new(&[7; 16], &scope("k"), &reserve_command(1, 1));
         let hashes = [scope_hash, request_hash].map(|hash| format!("{:032x}", u128::from_be_bytes(hash)));
         assert_eq!(hashes, ["cb1b690b4aeefbeb2d6e4f598b45ebed", "f236cf14b40950d5e49e011579b105a9"]);
     }
 
     #[test]
-    fn scope_parts_are_delimited() {
+    fn scopes_with_the_same_concatenation_hash_differently() {
         let scope_hash = |principal: &str, route: &str| {
             let scope =
                 IdempotencyScope { principal: principal.into(), route: route.into(), key: "k".into() };
-            IdempotencyFingerprint::new(&[0; 16], &scope, &reserve(1, 1)).scope_hash
+            IdempotencyFingerprint::new(&[0; 16], &scope, &reserve_command(1, 1)).scope_hash
         };
         assert_ne!(scope_hash("ab", "c"), scope_hash("a", "bc"));
     }

@@ -18,10 +18,10 @@ pub const HOLD_DURATION_MAX: DurationMillis = DurationMillis::from_secs(86_400);
 pub const EXTERNAL_HOLD_DURATION_MAX: DurationMillis = DurationMillis::from_secs(14 * 86_400);
 
 /// Maximum number of extra charges, such as shipping or tax, on one reservation.
-pub const CHARGES_MAX: usize = 20;
+pub const EXTRA_CHARGES_MAX: usize = 20;
 
 /// Maximum magnitude of one extra charge, in minor units. Totals stay below 2^53, so they are exact in JSON.
-pub const CHARGE_AMOUNT_MAX: i64 = 10_000_000_000_000;
+pub const EXTRA_CHARGE_AMOUNT_MAX: i64 = 10_000_000_000_000;
 /// Time after a hold expires during which a payment that the merchant is collecting can still be confirmed.
 pub const EXTERNAL_PAYMENT_GRACE: DurationMillis = DurationMillis::from_secs(15 * 60);
 /// Time after a hold expires during which a payment through the payment provider can still complete. Then the
@@ -95,7 +95,7 @@ pub const ARCHIVED_REFUNDS_MAX: usize = 100;
 /// Maximum buyers per shard whose personal data has been erased.
 pub const ERASURES_MAX: usize = 10_000_000;
 /// Maximum size of the opaque value in a shard's [`CasRegister`](super::command::CasRegister).
-pub const NODE_REGISTER_BYTES_MAX: usize = 256 << 10;
+pub const CAS_REGISTER_BYTES_MAX: usize = 256 << 10;
 /// Maximum entries of one queue, waitlist or draw (lottery), including ended entries that are still retained.
 pub const WAITING_LIST_ENTRIES_MAX: u32 = 2_000_000;
 /// Maximum entries in all queues, waitlists and draws of a shard. Buyers who lose a draw are moved to the

@@ -102,21 +102,21 @@ mod tests {
     use super::*;
     use crate::codec;
 
-    fn map(key_count: usize, key_chars: usize, value: &str) -> BTreeMap<String, String> {
+    fn sample_entries(key_count: usize, key_chars: usize, value: &str) -> BTreeMap<String, String> {
         (0..key_count).map(|key| (format!("{key:0key_chars$}"), value.to_owned())).collect()
     }
 
     #[test]
     fn limits_apply_to_construction_and_decoding() {
-        let largest = Metadata::new(map(50, 40, &"x".repeat(500))).expect("within the limits");
+        let largest = Metadata::new(sample_entries(50, 40, &"x".repeat(500))).expect("within the limits");
         assert!(!format!("{largest:?}").contains('x'));
         assert_eq!(codec::decode(&codec::encode(&largest)), Ok(largest));
         for (entries, error) in [
-            (map(51, 2, ""), InvalidMetadata::TooManyKeys(51)),
-            (map(1, 41, ""), InvalidMetadata::Key("0".repeat(40))),
-            (map(1, 1, &"x".repeat(501)), InvalidMetadata::Value("0".into())),
-            (map(1, 1, "\0"), InvalidMetadata::Value("0".into())),
-            (map(50, 2, &"é".repeat(500)), InvalidMetadata::TooLarge(50_100)),
+            (sample_entries(51, 2, ""), InvalidMetadata::TooManyKeys(51)),
+            (sample_entries(1, 41, ""), InvalidMetadata::Key("0".repeat(40))),
+            (sample_entries(1, 1, &"x".repeat(501)), InvalidMetadata::Value("0".into())),
+            (sample_entries(1, 1, "\0"), InvalidMetadata::Value("0".into())),
+            (sample_entries(50, 2, &"é".repeat(500)), InvalidMetadata::TooLarge(50_100)),
         ] {
             assert!(codec::decode::<Metadata>(&codec::encode(&entries)).is_err());
             assert_eq!(Metadata::new(entries), Err(error));

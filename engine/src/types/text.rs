@@ -337,7 +337,7 @@ impl ProductId {
 
 impl GroupId {
     /// Iterates over this group's entries in `products`, in id order, starting after the id `after`.
-    pub fn members<'a, T>(
+    pub fn products_in<'a, T>(
         &'a self,
         products: &'a BTreeMap<ProductId, T>,
         after: Option<&ProductId>,

@@ -15,7 +15,7 @@ use crate::fixtures::{
     INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, order_id, parse_valid, proposal, put_product,
     refund_id, reload_from_snapshot, reserve_one_unit, sale_terms, usd,
 };
-use crate::sample;
+use crate::sample_shards;
 
 const TWO_DAYS_LATER: UnixMillis = UnixMillis(START_TIME.0 + 2 * 86_400_000);
 const STALE_ARCHIVE_REFUSAL: Outcome = Outcome::Refused(Refusal::Conflict(ConflictState::ArchiveChanged));
@@ -154,8 +154,9 @@ fn malformed_files_are_refused() {
 }
 
 #[test]
-fn order_that_the_file_cannot_hold_is_not_restored() {
-    let sample::ArchivedSample { mut shard, archived_orders, commands } = sample::archived_sample();
+fn restore_that_does_not_match_archive_file_is_refused() {
+    let sample_shards::ArchivedSample { mut shard, archived_orders, commands } =
+        sample_shards::archived_sample();
     let location = archived_orders
         .iter()
         .find(|entry| entry.order.provider_payment_ids().is_some())

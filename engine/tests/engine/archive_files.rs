@@ -12,7 +12,7 @@ pub(crate) struct FakeArchiveFiles(Vec<Vec<Option<Vec<u8>>>>);
 impl FakeArchiveFiles {
     /// Writes a new file, and returns the command that archives its orders.
     pub(crate) fn write(&mut self, generation: u64, orders: &[ArchivedOrder]) -> Command {
-        let checksum = self.add(orders.iter().map(|order| Some(codec::encode(order))).collect());
+        let checksum = self.add_file_version(orders.iter().map(|order| Some(codec::encode(order))).collect());
         let file = ArchiveFileId { number: generation, version: generation, checksum };
         Command::ArchiveOrders(Box::new(ArchiveOrders::new(file, orders)))
     }
@@ -22,22 +22,26 @@ impl FakeArchiveFiles {
     pub(crate) fn rewrite(&mut self, file: &ArchiveFile, version: u64) -> Command {
         let mut records = self.records(file).to_vec();
         file.restored_positions.iter().for_each(|&position| records[usize::from(position)] = None);
-        Command::RewriteArchiveFile(ArchiveFileId { version, checksum: self.add(records), ..file.id })
+        Command::RewriteArchiveFile(ArchiveFileId {
+            version,
+            checksum: self.add_file_version(records),
+            ..file.id
+        })
     }
 
     /// Returns a restore command for each order of `shard` that is still archived.
     pub(crate) fn restore_commands(&self, shard: &Shard) -> Vec<RestoreOrder> {
-        let mut entries = Vec::new();
+        let mut commands = Vec::new();
         for file in shard.archive_manifest().files() {
             for (position, record) in (0..).zip(self.records(file)) {
                 if let Some(bytes) = record.as_ref().filter(|_| !file.restored_positions.contains(&position))
                 {
                     let order = codec::decode(bytes).expect("an archived order should decode");
-                    entries.push(RestoreOrder { file: file.id, position, order });
+                    commands.push(RestoreOrder { file: file.id, position, order });
                 }
             }
         }
-        entries
+        commands
     }
 
     /// Returns each archived order of `shard` as a client may see it, without the data of erased buyers.
@@ -49,7 +53,7 @@ impl FakeArchiveFiles {
         self.restore_commands(shard).into_iter().map(redact).collect()
     }
 
-    fn add(&mut self, records: Vec<Option<Vec<u8>>>) -> [u8; 16] {
+    fn add_file_version(&mut self, records: Vec<Option<Vec<u8>>>) -> [u8; 16] {
         self.0.push(records);
         (self.0.len() as u128 - 1).to_le_bytes()
     }

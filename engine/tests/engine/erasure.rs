@@ -7,14 +7,14 @@ use engine::{Command, Outcome, PaymentMode, Proposal, SaleTerms, Shard, ShardId,
 
 use crate::fixtures::{
     INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, cancel, order_id, parse_valid, proposal,
-    put_product, refund_id, reload_from_snapshot, reserve_one_unit, sale_terms, take_journal_events,
+    put_product, refund_id, reload_from_snapshot, reserve_one_unit, sale_terms, take_decoded_events,
 };
-use crate::sample;
+use crate::sample_shards;
 
 #[test]
 fn every_kind_of_event_is_redacted_for_the_erased_buyer_only() {
-    let mut shard = sample::archived_sample().shard;
-    let events = take_journal_events(&mut shard);
+    let mut shard = sample_shards::archived_sample().shard;
+    let events = take_decoded_events(&mut shard);
     apply(&mut shard, START_TIME, [Proposal::new(Command::EraseBuyer(parse_valid("buyer-31")))])
         .assert_all_succeeded();
     let erasures = reload_from_snapshot(&shard).erased_buyers();
@@ -55,14 +55,15 @@ fn keys_of_erased_buyers_do_not_block_refunds() {
         put_product("held", sale_terms(5, 5)),
         put_product("free", terms),
     ];
-    let reserves =
+    let reserve_commands =
         [reserve_one_unit(1, "held", "alice"), reserve_one_unit(2, "free", "alice")].map(Command::Reserve);
-    apply(&mut shard, START_TIME, setup.into_iter().chain(reserves).map(Proposal::new))
+    apply(&mut shard, START_TIME, setup.into_iter().chain(reserve_commands).map(Proposal::new))
         .assert_all_succeeded();
     apply(&mut shard, START_TIME, (0..IDEMPOTENCY_KEYS_PER_BUYER).map(|key| proposal(Some(key), cancel(1))))
         .assert_all_succeeded();
-    let erase = [Command::ArchiveProduct(parse_valid("free")), Command::EraseBuyer(parse_valid("alice"))];
-    apply(&mut shard, START_TIME, erase.map(Proposal::new)).assert_all_succeeded();
+    let erase_commands =
+        [Command::ArchiveProduct(parse_valid("free")), Command::EraseBuyer(parse_valid("alice"))];
+    apply(&mut shard, START_TIME, erase_commands.map(Proposal::new)).assert_all_succeeded();
 
     let refund = Refund { id: refund_id(1), order: order_id(2), amount: None, restock: false };
     let refund = proposal(Some(IDEMPOTENCY_KEYS_PER_BUYER), Command::Refund(refund));

@@ -15,8 +15,8 @@ use engine::{
 
 /// Friday, 27 November 2026, midnight.
 pub(crate) const START_TIME: UnixMillis = UnixMillis(1_795_737_600_000);
-pub(crate) const SECRET: [u8; 16] = [5; 16];
-pub(crate) const INIT_SHARD: Command = Command::InitShard(InitShard { secret: SECRET });
+pub(crate) const SHARD_SECRET: [u8; 16] = [5; 16];
+pub(crate) const INIT_SHARD: Command = Command::InitShard(InitShard { secret: SHARD_SECRET });
 pub(crate) const UPGRADE_STATE_MACHINE_TO_V2: Command =
     Command::UpgradeStateMachine(UpgradeStateMachine { version: 2 });
 
@@ -153,7 +153,7 @@ pub(crate) fn proposal(key: Option<u32>, command: Command) -> Proposal {
         route: "POST /".into(),
         key: key.to_string(),
     };
-    let key_fingerprint = key.map(|key| IdempotencyFingerprint::new(&SECRET, &scope(key), &command));
+    let key_fingerprint = key.map(|key| IdempotencyFingerprint::new(&SHARD_SECRET, &scope(key), &command));
     Proposal { key_fingerprint, ..Proposal::new(command) }
 }
 
@@ -215,7 +215,7 @@ pub(crate) fn snapshot_contains(shard: &Shard, bytes: &[u8]) -> bool {
 }
 
 /// Takes the events that the shard has ready for writing to disk, and decodes them.
-pub(crate) fn take_journal_events(shard: &mut Shard) -> Vec<Event> {
+pub(crate) fn take_decoded_events(shard: &mut Shard) -> Vec<Event> {
     let blocks = shard.take_event_blocks();
     assert!(blocks.iter().all(EventBlock::is_well_formed), "every block should be well formed");
     let events = blocks.iter().flat_map(|block| block.events_after(0));

@@ -14,7 +14,7 @@ use engine::{
 };
 
 use crate::fixtures::{self, START_TIME};
-use crate::sample::{
+use crate::sample_shards::{
     SHARD, archived_sample, base_commands, base_shard, payment_commands, shard_with_outbox,
     shard_with_payments, snapshot_chunks,
 };
@@ -34,7 +34,7 @@ fn reads_format_1_batches() {
 #[test]
 fn reads_format_1_snapshot() {
     let stored = read_sample("snapshot-1.hex", || snapshot_chunks(&base_shard()));
-    assert_eq!(load(&stored).state_hash(), base_shard().state_hash());
+    assert_eq!(load_shard(&stored).state_hash(), base_shard().state_hash());
     assert_eq!(
         stored,
         snapshot_chunks(&base_shard()),
@@ -45,7 +45,7 @@ fn reads_format_1_snapshot() {
 #[test]
 fn reads_format_1_snapshot_with_payments() {
     let stored = read_sample("snapshot-1-payments.hex", || snapshot_chunks(&shard_with_payments()));
-    let (loaded, shard) = (load(&stored), shard_with_payments());
+    let (loaded, shard) = (load_shard(&stored), shard_with_payments());
     assert_eq!(loaded.state_hash(), shard.state_hash());
     assert!(loaded.payment_tasks(None).eq(shard.payment_tasks(None)));
 }
@@ -56,13 +56,13 @@ fn reads_format_1_snapshot_with_payments() {
 fn reads_format_1_snapshot_with_outbox() {
     let stored = read_sample("snapshot-1-outbox.hex", || snapshot_chunks(&shard_with_outbox()));
     assert_eq!(stored, snapshot_chunks(&shard_with_outbox()));
-    assert_eq!(load(&stored).take_event_blocks(), shard_with_outbox().take_event_blocks());
+    assert_eq!(load_shard(&stored).take_event_blocks(), shard_with_outbox().take_event_blocks());
 }
 
 #[test]
 fn reads_format_1_snapshot_with_archive() {
     let stored = read_sample("snapshot-1-archive.hex", || snapshot_chunks(&archived_sample().shard));
-    assert_eq!(load(&stored).state_hash(), archived_sample().shard.state_hash());
+    assert_eq!(load_shard(&stored).state_hash(), archived_sample().shard.state_hash());
 }
 
 /// `ArchiveOrders` carries a hash of the orders, so this sample also pins that hash.
@@ -103,7 +103,7 @@ fn reads_format_1_batch_with_waiting_list_commands() {
 #[test]
 fn reads_format_1_snapshot_with_waiting_lists() {
     let shard = sample_waiting_lists::shard();
-    let loaded = load(&read_sample("snapshot-1-access.hex", || snapshot_chunks(&shard)));
+    let loaded = load_shard(&read_sample("snapshot-1-access.hex", || snapshot_chunks(&shard)));
     assert_eq!(
         (loaded.state_hash(), loaded.waiting_list_tasks()),
         (shard.state_hash(), shard.waiting_list_tasks())
@@ -125,7 +125,7 @@ fn reads_format_1_waiting_list_views() {
 }
 
 #[test]
-fn reads_format_1_node_register() {
+fn reads_format_1_cas_register() {
     let command = Command::SetCasRegister(Box::new(CasRegister { version: 1, value: b"layout".to_vec() }));
     let batch =
         Batch { now: START_TIME, state_machine_version: 2, proposals: vec![Proposal::new(command.clone())] };
@@ -136,8 +136,8 @@ fn reads_format_1_node_register() {
     for command in [fixtures::INIT_SHARD, fixtures::UPGRADE_STATE_MACHINE_TO_V2, command] {
         fixtures::apply(&mut shard, START_TIME, [Proposal::new(command)]).assert_all_succeeded();
     }
-    let loaded = load(&read_sample("snapshot-1-register.hex", || snapshot_chunks(&shard)));
-    assert_eq!((loaded.state_hash(), loaded.cas_value()), (shard.state_hash(), shard.cas_value()));
+    let loaded = load_shard(&read_sample("snapshot-1-register.hex", || snapshot_chunks(&shard)));
+    assert_eq!((loaded.state_hash(), loaded.cas_register()), (shard.state_hash(), shard.cas_register()));
 }
 
 /// The product's stock is split into lanes, one per shard. Lane 0 has completed a stock transfer to lane 1,
@@ -175,7 +175,8 @@ fn reads_format_1_lanes() {
         run(&mut lanes[lane], command);
     }
     for (lane, shard) in lanes.iter().enumerate() {
-        let loaded = load(&read_sample(&format!("snapshot-1-lane-{lane}.hex"), || snapshot_chunks(shard)));
+        let loaded =
+            load_shard(&read_sample(&format!("snapshot-1-lane-{lane}.hex"), || snapshot_chunks(shard)));
         assert_eq!(
             (loaded.state_hash(), loaded.lane_view(&product)),
             (shard.state_hash(), shard.lane_view(&product))
@@ -184,7 +185,7 @@ fn reads_format_1_lanes() {
     }
 }
 
-fn load(chunks: &[Vec<u8>]) -> Shard {
+fn load_shard(chunks: &[Vec<u8>]) -> Shard {
     fixtures::load_snapshot(SHARD, chunks).expect("the sample should load")
 }
 

@@ -23,7 +23,7 @@ use crate::fixtures::{
     INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, env_number, load_snapshot, parse_valid,
     refund_id, return_id,
 };
-use crate::{sample, sample_waiting_lists};
+use crate::{sample_shards, sample_waiting_lists};
 
 /// A decoder's peak memory allowance per input byte. See `codec::decode`.
 const ALLOCATION_PER_INPUT_BYTE_MAX: usize = 128;
@@ -48,7 +48,7 @@ fn command_and_batch_decoders_never_panic() {
 /// values reach the code for reservation edits, returns and updates from the payment provider.
 #[test]
 fn checkout_commands_with_arbitrary_values_never_panic() {
-    let proposals = sample::checkout_commands().into_iter().map(Proposal::new).collect();
+    let proposals = sample_shards::checkout_commands().into_iter().map(Proposal::new).collect();
     let batch = Batch { now: START_TIME, state_machine_version: MAX_STATE_MACHINE_VERSION, proposals };
     fuzz_decoder(&[codec::encode(&batch)], |bytes| {
         entry::decode_batch(bytes).inspect(entry::apply_to_new_shard).is_some()
@@ -63,11 +63,11 @@ fn waiting_list_commands_with_arbitrary_values_never_panic() {
     let batch = Batch { now: START_TIME, state_machine_version: MAX_STATE_MACHINE_VERSION, proposals };
     fuzz_decoder(&[codec::encode(&batch)], |bytes| {
         let Some(Batch { now, proposals, .. }) = entry::decode_batch(bytes) else { return false };
-        let mut shard = Shard::new(sample::SHARD);
+        let mut shard = Shard::new(sample_shards::SHARD);
         apply(&mut shard, START_TIME, [INIT_SHARD, UPGRADE_STATE_MACHINE_TO_V2].map(Proposal::new));
         for now in [now, sample_waiting_lists::OPENS_AT, UnixMillis::NEVER] {
             apply(&mut shard, now, proposals.clone());
-            entry::check_hash(&shard);
+            entry::check_state_hash(&shard);
         }
         true
     });
@@ -76,25 +76,25 @@ fn waiting_list_commands_with_arbitrary_values_never_panic() {
 #[test]
 fn snapshot_loader_never_panics() {
     let samples = [
-        sample::base_shard(),
-        sample::shard_with_payments(),
-        sample::shard_with_checkout(),
+        sample_shards::base_shard(),
+        sample_shards::shard_with_payments(),
+        sample_shards::shard_with_checkout(),
         catalog_shard(),
-        sample::shard_with_outbox(),
-        sample::archived_sample().shard,
+        sample_shards::shard_with_outbox(),
+        sample_shards::archived_sample().shard,
         sample_waiting_lists::shard(),
     ]
-    .map(|shard| entry::frame_chunks(&sample::snapshot_chunks(&shard)));
+    .map(|shard| entry::frame_chunks(&sample_shards::snapshot_chunks(&shard)));
     fuzz_decoder(&samples, |bytes| {
         let loaded = decode_within_memory_limit(bytes, LOADER_ALLOCATION_BYTES, entry::load_snapshot);
-        loaded.iter().for_each(entry::check_hash);
+        loaded.iter().for_each(entry::check_state_hash);
         loaded.is_some()
     });
 }
 
 #[test]
 fn event_block_decoder_never_panics() {
-    let blocks = [sample::archived_sample().shard, sample_waiting_lists::shard()]
+    let blocks = [sample_shards::archived_sample().shard, sample_waiting_lists::shard()]
         .map(|mut shard| shard.take_event_blocks().remove(0));
     let samples = blocks.iter().flat_map(|block| {
         let starts = (block.first_sequence..block.last_sequence()).step_by(2);
@@ -109,8 +109,8 @@ fn event_block_decoder_never_panics() {
 /// restored order is the one that was archived, so it must not panic on an arbitrary order.
 #[test]
 fn restoring_an_arbitrary_order_never_panics() {
-    let sample::ArchivedSample { shard, archived_orders, .. } = sample::archived_sample();
-    let chunks = sample::snapshot_chunks(&shard);
+    let sample_shards::ArchivedSample { shard, archived_orders, .. } = sample_shards::archived_sample();
+    let chunks = sample_shards::snapshot_chunks(&shard);
     let samples: Vec<_> = archived_orders.iter().map(|restore| codec::encode(&restore.order)).collect();
     fuzz_decoder(&samples, |bytes| {
         let Some(order) = decode_within_memory_limit(bytes, 0, entry::decode_archived_order) else {
@@ -127,9 +127,9 @@ fn restoring_an_arbitrary_order_never_panics() {
             Command::EraseBuyer(view.buyer),
             Command::Refund(Refund { id: refund_id(1), order: view.id, amount: None, restock: true }),
         ];
-        let mut shard = load_snapshot(sample::SHARD, &chunks).expect("the sample should load");
+        let mut shard = load_snapshot(sample_shards::SHARD, &chunks).expect("the sample should load");
         apply(&mut shard, START_TIME, commands.map(Proposal::new));
-        entry::check_hash(&shard);
+        entry::check_state_hash(&shard);
         true
     });
 }
@@ -191,18 +191,19 @@ fn encoded_command_samples() -> Vec<Vec<u8>> {
     let batch = |proposals| {
         codec::encode(&Batch { now: START_TIME, state_machine_version: MAX_STATE_MACHINE_VERSION, proposals })
     };
-    let all = sample::base_commands()
+    let all_proposals = sample_shards::base_commands()
         .into_iter()
-        .chain(sample::payment_commands())
+        .chain(sample_shards::payment_commands())
         .chain(catalog_commands())
-        .chain(sample::checkout_commands())
-        .chain(sample::archived_sample().commands)
+        .chain(sample_shards::checkout_commands())
+        .chain(sample_shards::archived_sample().commands)
         .chain(sample_waiting_lists::commands().concat())
         .map(Proposal::new)
         .collect::<Vec<_>>();
-    let singles =
-        all.iter().flat_map(|proposal| [codec::encode(&proposal.command), batch(vec![proposal.clone()])]);
-    singles.chain([batch(Vec::new()), batch(all.clone())]).collect()
+    let singles = all_proposals
+        .iter()
+        .flat_map(|proposal| [codec::encode(&proposal.command), batch(vec![proposal.clone()])]);
+    singles.chain([batch(Vec::new()), batch(all_proposals.clone())]).collect()
 }
 
 /// Returns commands that use every product catalog field and variant added in state machine version 2.
@@ -220,7 +221,7 @@ fn catalog_commands() -> Vec<Command> {
         has_waitlist: true,
         offer_duration: Some(DurationMillis::from_secs(60)),
     };
-    let upgrade = |command| match command {
+    let to_version_2 = |command| match command {
         Command::PutProduct(put) => {
             Command::SaveProduct(Box::new(SaveProduct { put: *put, details: details.clone(), paused: None }))
         }
@@ -245,14 +246,14 @@ fn catalog_commands() -> Vec<Command> {
     };
     let change = GroupChange { paused: Some(true), opens_at: Some(UnixMillis(1)), closes_at: Some(None) };
     let group = Command::ChangeGroup(ChangeGroup { group: parse_valid("shoe"), change });
-    sample::base_commands().into_iter().map(upgrade).chain([group]).collect()
+    sample_shards::base_commands().into_iter().map(to_version_2).chain([group]).collect()
 }
 
 fn catalog_shard() -> Shard {
     let mut commands = catalog_commands();
     commands
         .insert(1, Command::UpgradeStateMachine(UpgradeStateMachine { version: MAX_STATE_MACHINE_VERSION }));
-    let (mut shard, mut outcomes) = (Shard::new(sample::SHARD), Vec::new());
+    let (mut shard, mut outcomes) = (Shard::new(sample_shards::SHARD), Vec::new());
     for command in commands {
         let batch = Batch {
             now: START_TIME,
@@ -278,9 +279,9 @@ impl SplitMix64 {
     fn next_byte(&mut self) -> u8 {
         /// Byte values that are likely to expose decoder bugs: small lengths, varint markers and boundary
         /// values.
-        const INTERESTING: [u8; 10] = [0, 1, 2, 127, 128, 250, 251, 252, 253, 255];
+        const EDGE_CASE_BYTES: [u8; 10] = [0, 1, 2, 127, 128, 250, 251, 252, 253, 255];
         if self.next_below(2) == 0 {
-            INTERESTING[self.next_below(10)]
+            EDGE_CASE_BYTES[self.next_below(10)]
         } else {
             u8::try_from(self.next_below(256)).unwrap_or(0)
         }

@@ -17,8 +17,8 @@ use crate::fixtures::{
     put_product, reload_from_snapshot, reservation_id, reserve_one_unit, sale_terms, usd,
 };
 
-const LANES: u16 = 3;
-const PRODUCT: &str = "shoe";
+const LANE_COUNT: u16 = 3;
+const PRODUCT_ID: &str = "shoe";
 
 #[derive(Clone, Debug)]
 enum Action {
@@ -29,21 +29,21 @@ enum Action {
     Cancel(Index),
     Confirm(Index),
     /// Starts a transfer from lane `from` to lane `(from + distance) % LANES`.
-    Send {
+    SendUnits {
         from: u16,
         distance: u16,
         units: u64,
     },
     /// Delivers an earlier transfer to its destination lane, possibly not for the first time. If the flag is
     /// set, the source lane then marks the transfer as complete.
-    Receive(Index, bool),
-    Adjust(StockChange),
+    ReceiveUnits(Index, bool),
+    AdjustStock(StockChange),
     Pause(bool),
-    SetLimit(u32),
+    SetBuyerLimit(u32),
     /// Delivers an earlier version of the sale terms (price, limits and so on) to the lanes other than lane
     /// 0.
-    Resync(Index),
-    Reload(u16),
+    ResyncTerms(Index),
+    ReloadFromSnapshot(u16),
 }
 
 fn any_action() -> impl Strategy<Value = Action> {
@@ -56,13 +56,13 @@ fn any_action() -> impl Strategy<Value = Action> {
         8 => (0..9_u8, 1..3_u32).prop_map(|(buyer, quantity)| Action::Reserve { buyer, quantity }),
         2 => any::<Index>().prop_map(Action::Cancel),
         2 => any::<Index>().prop_map(Action::Confirm),
-        5 => (0..LANES, 1..LANES, 1..5_u64).prop_map(|(from, distance, units)| Action::Send { from, distance, units }),
-        6 => any::<(Index, bool)>().prop_map(|(index, settles)| Action::Receive(index, settles)),
-        2 => change.prop_map(Action::Adjust),
+        5 => (0..LANE_COUNT, 1..LANE_COUNT, 1..5_u64).prop_map(|(from, distance, units)| Action::SendUnits { from, distance, units }),
+        6 => any::<(Index, bool)>().prop_map(|(index, settles)| Action::ReceiveUnits(index, settles)),
+        2 => change.prop_map(Action::AdjustStock),
         1 => prop::bool::weighted(0.3).prop_map(Action::Pause),
-        1 => (1..4_u32).prop_map(Action::SetLimit),
-        1 => any::<Index>().prop_map(Action::Resync),
-        1 => (0..LANES).prop_map(Action::Reload),
+        1 => (1..4_u32).prop_map(Action::SetBuyerLimit),
+        1 => any::<Index>().prop_map(Action::ResyncTerms),
+        1 => (0..LANE_COUNT).prop_map(Action::ReloadFromSnapshot),
     ]
 }
 
@@ -79,7 +79,7 @@ struct LanesAndModel {
 
 fn apply_checked(shard: &mut Shard, command: Command) -> Outcome {
     let mut applied = apply(shard, START_TIME, [Proposal::new(command)]);
-    let is_lane_0 = shard.lane_view(&parse_valid(PRODUCT)).is_none_or(|view| view.lane == 0);
+    let is_lane_0 = shard.lane_view(&parse_valid(PRODUCT_ID)).is_none_or(|view| view.lane == 0);
     for event in &applied.events {
         if let EventPayload::Product(view) = &event.payload {
             assert!(is_lane_0 && view.lane.is_none(), "an event shows one lane: {view:?}");
@@ -108,16 +108,22 @@ fn comparable_outcome(mut outcome: Outcome) -> Outcome {
 
 impl LanesAndModel {
     fn new() -> LanesAndModel {
-        let shard = |id| {
+        let new_shard = |id| {
             let mut shard = Shard::new(ShardId(id));
             apply(&mut shard, START_TIME, [INIT_SHARD, UPGRADE_STATE_MACHINE_TO_V2].map(Proposal::new))
                 .assert_all_succeeded();
             shard
         };
-        let (lanes, model) = ((0..LANES).map(shard).collect(), shard(0));
+        let (lanes, model) = ((0..LANE_COUNT).map(new_shard).collect(), new_shard(0));
         let (holds, transfers, terms_history) = Default::default();
-        let mut system =
-            LanesAndModel { product_id: parse_valid(PRODUCT), lanes, model, holds, transfers, terms_history };
+        let mut system = LanesAndModel {
+            product_id: parse_valid(PRODUCT_ID),
+            lanes,
+            model,
+            holds,
+            transfers,
+            terms_history,
+        };
         system.put_product_with_limit(2);
         system
     }
@@ -137,8 +143,8 @@ impl LanesAndModel {
     }
 
     fn put_product_with_limit(&mut self, limit: u32) {
-        let put = |lane_count| put_product(PRODUCT, SaleTerms { lane_count, ..sale_terms(12, limit) });
-        self.edit(put(LANES), put(1));
+        let put = |lane_count| put_product(PRODUCT_ID, SaleTerms { lane_count, ..sale_terms(12, limit) });
+        self.edit(put(LANE_COUNT), put(1));
     }
 
     /// Edits the product as the server does: reports every lane's stock counts to lane 0, edits lane 0, and
@@ -152,7 +158,7 @@ impl LanesAndModel {
     }
 
     fn sync_lanes(&mut self, index: usize) {
-        for lane in 1..LANES {
+        for lane in 1..LANE_COUNT {
             let command = Command::SyncLane(Box::new(SyncLane {
                 lane,
                 source_terms: self.terms_history[index].clone(),
@@ -170,16 +176,19 @@ impl LanesAndModel {
         merge_lane_views(views.iter().rev()).expect("lane 0 exists")
     }
 
-    fn perform(&mut self, step: Action) {
-        match step {
+    fn perform(&mut self, action: Action) {
+        match action {
             Action::Reserve { buyer, quantity } => {
                 let number = self.holds.len() as u64;
                 let reserve =
-                    Reserve { quantity, ..reserve_one_unit(number, PRODUCT, &format!("buyer-{buyer}")) };
+                    Reserve { quantity, ..reserve_one_unit(number, PRODUCT_ID, &format!("buyer-{buyer}")) };
                 let (lane, command) =
-                    (home_lane(&self.product_id, &reserve.buyer, LANES), Command::Reserve(reserve));
-                let wrong_lane_outcome = self.apply_to_lane((lane + 1) % LANES, command.clone());
-                assert_eq!(wrong_lane_outcome, Outcome::Refused(Refusal::WrongLane { lane_count: LANES }));
+                    (home_lane(&self.product_id, &reserve.buyer, LANE_COUNT), Command::Reserve(reserve));
+                let wrong_lane_outcome = self.apply_to_lane((lane + 1) % LANE_COUNT, command.clone());
+                assert_eq!(
+                    wrong_lane_outcome,
+                    Outcome::Refused(Refusal::WrongLane { lane_count: LANE_COUNT })
+                );
                 if self.apply_and_compare(lane, command.clone(), command) {
                     self.holds.push((lane, quantity));
                 }
@@ -194,11 +203,11 @@ impl LanesAndModel {
                     payment: parse_valid("paid"),
                     paid: usd(100 * u64::from(quantity)),
                 });
-                let command = if matches!(step, Action::Cancel(_)) { cancel(number) } else { confirm };
+                let command = if matches!(action, Action::Cancel(_)) { cancel(number) } else { confirm };
                 self.apply_and_compare(lane, command.clone(), command);
             }
-            Action::Send { from, distance, units } => {
-                let to = (from + distance) % LANES;
+            Action::SendUnits { from, distance, units } => {
+                let to = (from + distance) % LANE_COUNT;
                 let number = self.lane_views()[usize::from(from)].links[usize::from(to)].last_sent_number + 1;
                 let transfer = LaneTransfer { product: self.product_id.clone(), from, to, number, units };
                 if matches!(self.apply_to_lane(from, Command::SendUnits(transfer.clone())), Outcome::Done(_))
@@ -206,7 +215,7 @@ impl LanesAndModel {
                     self.transfers.push(transfer);
                 }
             }
-            Action::Receive(index, settles) if !self.transfers.is_empty() => {
+            Action::ReceiveUnits(index, settles) if !self.transfers.is_empty() => {
                 let transfer = index.get(&self.transfers).clone();
                 assert_eq!(
                     self.apply_to_lane(transfer.to, Command::ReceiveUnits(transfer.clone())),
@@ -216,7 +225,7 @@ impl LanesAndModel {
                     self.apply_to_lane(transfer.from, Command::SettleUnits(transfer));
                 }
             }
-            Action::Adjust(change) => {
+            Action::AdjustStock(change) => {
                 let command = Command::ChangeStock(Box::new(ChangeStock {
                     id: adjustment_id(1),
                     product: self.product_id.clone(),
@@ -232,12 +241,12 @@ impl LanesAndModel {
                 let command = if paused { Command::PauseProduct(id) } else { Command::ResumeProduct(id) };
                 self.edit(command.clone(), command);
             }
-            Action::SetLimit(limit) => self.put_product_with_limit(limit),
-            Action::Resync(index) => self.sync_lanes(index.index(self.terms_history.len())),
-            Action::Reload(lane) => {
+            Action::SetBuyerLimit(limit) => self.put_product_with_limit(limit),
+            Action::ResyncTerms(index) => self.sync_lanes(index.index(self.terms_history.len())),
+            Action::ReloadFromSnapshot(lane) => {
                 self.lanes[usize::from(lane)] = reload_from_snapshot(&self.lanes[usize::from(lane)])
             }
-            Action::Cancel(_) | Action::Confirm(_) | Action::Receive(..) => {}
+            Action::Cancel(_) | Action::Confirm(_) | Action::ReceiveUnits(..) => {}
         }
     }
 }

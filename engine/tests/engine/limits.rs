@@ -64,7 +64,7 @@ fn adjust_stock(delta: i64) -> Command {
 }
 
 #[test]
-fn buyer_key_limit_refuses_instead_of_evicting() {
+fn buyer_at_idempotency_key_limit_is_refused_and_keeps_old_keys() {
     let mut test_shard = TestShard::new();
     for key in 0..limits::IDEMPOTENCY_KEYS_PER_BUYER / 2 {
         let number = u64::from(key);
@@ -86,7 +86,10 @@ fn buyer_key_limit_refuses_instead_of_evicting() {
     );
     let request = reserve_one_unit(9_000, "thing", "alice");
     let check = |has_key| {
-        test_shard.shard.check_attempt(&request, has_key).map(|availability| availability.available)
+        test_shard
+            .shard
+            .check_reservation_attempt(&request, has_key)
+            .map(|availability| availability.available)
     };
     assert_eq!(
         (check(true), check(false)),
@@ -121,7 +124,7 @@ fn buyer_key_limit_refuses_instead_of_evicting() {
 }
 
 #[test]
-fn operators_share_one_key_limit() {
+fn operators_share_one_idempotency_key_limit() {
     let mut test_shard = TestShard::new();
     for key in 0..limits::OPERATOR_IDEMPOTENCY_KEYS_PER_SHARD {
         let delta = if key % 2 == 0 { 1 } else { -1 };
@@ -147,7 +150,7 @@ fn products_per_shard_are_limited() {
 }
 
 #[test]
-fn deadlines_work_at_maximum_log_time() {
+fn hold_gets_a_deadline_when_the_clock_is_at_its_maximum() {
     let mut test_shard = TestShard::new();
     test_shard.now = UnixMillis::NEVER;
     test_shard.execute(Some(1), reserve("alice", 1, 1));
@@ -161,28 +164,33 @@ fn deadlines_work_at_maximum_log_time() {
 /// must equal those of applying the commands one at a time.
 #[test]
 fn prefetching_does_not_change_outcomes() {
-    const BUYERS: u32 = 20_000;
-    let (mut batched, mut single) = (TestShard::new(), TestShard::new());
-    for test_shard in [&mut batched, &mut single] {
-        test_shard.send(None, adjust_stock(i64::from(BUYERS)));
-        let attempt = |number: u32| proposal(Some(number), reserve(&buyer(number), u64::from(number), 1));
-        apply(&mut test_shard.shard, test_shard.now, (0..BUYERS).map(attempt)).assert_all_succeeded();
+    const BUYER_COUNT: u32 = 20_000;
+    let (mut batched_shard, mut unbatched_shard) = (TestShard::new(), TestShard::new());
+    for test_shard in [&mut batched_shard, &mut unbatched_shard] {
+        test_shard.send(None, adjust_stock(i64::from(BUYER_COUNT)));
+        let reserve_proposal =
+            |number: u32| proposal(Some(number), reserve(&buyer_id(number), u64::from(number), 1));
+        apply(&mut test_shard.shard, test_shard.now, (0..BUYER_COUNT).map(reserve_proposal))
+            .assert_all_succeeded();
     }
-    let number = |index: u32| u64::from(index).wrapping_mul(7_919) % u64::from(BUYERS);
+    let scattered_number = |index: u32| u64::from(index).wrapping_mul(7_919) % u64::from(BUYER_COUNT);
     let mixed_command = |index: u32| match index % 8 {
-        0 => proposal(Some(index), cancel(number(index))),
-        1 => proposal(None, confirm(number(index))),
-        2 => proposal(Some(index / 2), reserve(&buyer(index / 2), u64::from(index / 2), 1)),
-        3 => proposal(None, reserve(&buyer(index), u64::from(BUYERS + index), 1)),
-        4 => proposal(None, reserve(&buyer(BUYERS + index), u64::from(BUYERS + index), 1)),
-        5 => proposal(None, reserve("another-buyer", number(index), 1)),
-        6 => proposal(Some(index), cancel(u64::from(3 * BUYERS + index))),
-        _ => proposal(Some(BUYERS + index), adjust_stock(1)),
+        0 => proposal(Some(index), cancel(scattered_number(index))),
+        1 => proposal(None, confirm(scattered_number(index))),
+        2 => proposal(Some(index / 2), reserve(&buyer_id(index / 2), u64::from(index / 2), 1)),
+        3 => proposal(None, reserve(&buyer_id(index), u64::from(BUYER_COUNT + index), 1)),
+        4 => proposal(None, reserve(&buyer_id(BUYER_COUNT + index), u64::from(BUYER_COUNT + index), 1)),
+        5 => proposal(None, reserve("another-buyer", scattered_number(index), 1)),
+        6 => proposal(Some(index), cancel(u64::from(3 * BUYER_COUNT + index))),
+        _ => proposal(Some(BUYER_COUNT + index), adjust_stock(1)),
     };
-    let commands = || (0..BUYERS).map(mixed_command);
-    let outcomes = batched.apply(commands().collect());
-    assert_eq!(outcomes, commands().flat_map(|command| single.apply(vec![command])).collect::<Vec<_>>());
-    assert_eq!(batched.shard.state_hash(), single.shard.state_hash());
+    let commands = || (0..BUYER_COUNT).map(mixed_command);
+    let outcomes = batched_shard.apply(commands().collect());
+    assert_eq!(
+        outcomes,
+        commands().flat_map(|command| unbatched_shard.apply(vec![command])).collect::<Vec<_>>()
+    );
+    assert_eq!(batched_shard.shard.state_hash(), unbatched_shard.shard.state_hash());
     let count =
         |predicate: fn(&Outcome) -> bool| outcomes.iter().filter(|outcome| predicate(outcome)).count();
     assert!(count(|outcome| matches!(outcome, Outcome::Done(_))) > 5_000);
@@ -190,20 +198,20 @@ fn prefetching_does_not_change_outcomes() {
     assert!(count(|outcome| matches!(outcome, Outcome::Refused(_))) > 5_000);
 }
 
-fn buyer(number: u32) -> String {
+fn buyer_id(number: u32) -> String {
     format!("buyer-{number}")
 }
 
 #[test]
 fn provider_cursor_limit_refuses_only_new_accounts() {
-    let advance =
+    let advance_cursor =
         |number: usize| Command::AdvanceProviderCursor(parse_valid(&format!("account-{number}")), START_TIME);
     let mut test_shard = TestShard::new();
     test_shard.execute(None, UPGRADE_STATE_MACHINE_TO_V2);
-    (0..limits::PROVIDER_CURSORS_MAX).for_each(|number| test_shard.execute(None, advance(number)));
+    (0..limits::PROVIDER_CURSORS_MAX).for_each(|number| test_shard.execute(None, advance_cursor(number)));
     let refused = Outcome::Refused(Refusal::Invalid(InvalidField::ProviderCursors));
-    assert_eq!(test_shard.send(None, advance(limits::PROVIDER_CURSORS_MAX)), refused);
-    test_shard.execute(None, advance(0));
+    assert_eq!(test_shard.send(None, advance_cursor(limits::PROVIDER_CURSORS_MAX)), refused);
+    test_shard.execute(None, advance_cursor(0));
 }
 
 #[test]

@@ -2,17 +2,17 @@
 
 mod archive;
 mod archive_files;
+mod cross_shard_listing;
 mod erasure;
 mod fixtures;
 mod format_compatibility;
 mod fuzz;
 mod lanes;
 mod limits;
-mod lists;
 mod model;
 mod outbox;
 mod property;
-mod sample;
+mod sample_shards;
 mod sample_waiting_lists;
 mod snapshots;
 mod waiting_lists;

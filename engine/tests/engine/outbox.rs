@@ -15,7 +15,7 @@ use proptest::prelude::*;
 
 use crate::fixtures::{
     INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, parse_valid, put_product,
-    reload_from_snapshot, sale_terms, snapshot_contains, take_journal_events,
+    reload_from_snapshot, sale_terms, snapshot_contains, take_decoded_events,
 };
 
 const SHARD: ShardId = ShardId(3);
@@ -76,20 +76,24 @@ impl ShardAndModel {
 
     /// Moves the shard's new events to the journal, and returns their number.
     fn write_journal(&mut self) -> usize {
-        let events = take_journal_events(&mut self.shard);
+        let events = take_decoded_events(&mut self.shard);
         self.journal.extend(events.iter().map(|event| (event.sequence, event.clone())));
         events.len()
     }
 
     fn perform(&mut self, action: &Action) {
-        let newest = self.shard.event_sequence();
+        let newest_sequence = self.shard.event_sequence();
         match *action {
             Action::Adjust(count) => {
                 self.apply((0..count).map(|_| adjust_stock()).collect());
             }
             Action::Subscribe(number) => {
-                let new = Consumer { cursor: newest, replay_count: 0, journal_required_after: newest };
-                self.consumers.entry(consumer_name(number)).or_insert(new);
+                let new_consumer = Consumer {
+                    cursor: newest_sequence,
+                    replay_count: 0,
+                    journal_required_after: newest_sequence,
+                };
+                self.consumers.entry(consumer_name(number)).or_insert(new_consumer);
                 self.apply(vec![Command::Subscribe(consumer_name(number))]);
             }
             Action::Acknowledge(number, percent) => {
@@ -99,7 +103,7 @@ impl ShardAndModel {
                         [Outcome::Refused(Refusal::NotFound)]
                     );
                 };
-                state.cursor += (newest - state.cursor) * percent / 100;
+                state.cursor += (newest_sequence - state.cursor) * percent / 100;
                 if self.shard.state_machine_version() == 1 {
                     state.journal_required_after = state.cursor;
                 }
@@ -108,10 +112,12 @@ impl ShardAndModel {
             }
             Action::AcknowledgeLate(number) => {
                 if let Some(count) = self.shard.replay_count(&consumer_name(number)).checked_sub(1) {
-                    self.apply(vec![acknowledge(number, newest, count)]);
+                    self.apply(vec![acknowledge(number, newest_sequence, count)]);
                 }
             }
-            Action::Replay(number, percent) => self.replay(consumer_name(number), newest * percent / 100),
+            Action::Replay(number, percent) => {
+                self.replay(consumer_name(number), newest_sequence * percent / 100)
+            }
             Action::Unsubscribe(number) => {
                 self.consumers.remove(&consumer_name(number));
                 self.apply(vec![Command::Unsubscribe(consumer_name(number))]);
@@ -183,7 +189,7 @@ fn adjust_stock() -> Command {
     })
 }
 
-fn action() -> impl Strategy<Value = Action> {
+fn action_strategy() -> impl Strategy<Value = Action> {
     prop_oneof![
         4 => any::<u8>().prop_map(Action::Adjust),
         1 => (0..4_u8).prop_map(Action::Subscribe),
@@ -198,22 +204,22 @@ fn action() -> impl Strategy<Value = Action> {
 #[test]
 fn journaled_events_are_skipped_without_changing_the_state() {
     for actions in [&[Action::Subscribe(0)][..], &[Action::Subscribe(0), Action::UpgradeStateMachineToV2]] {
-        let [mut plain, mut skipping] = [(); 2].map(|()| ShardAndModel::new());
-        for system in [&mut plain, &mut skipping] {
+        let [mut unskipping, mut skipping] = [(); 2].map(|()| ShardAndModel::new());
+        for system in [&mut unskipping, &mut skipping] {
             actions.iter().for_each(|action| system.perform(action));
         }
         skipping.shard.set_journaled_through(skipping.shard.event_sequence() + 2);
-        let [all, remaining] = [&mut plain.shard, &mut skipping.shard].map(|shard| {
+        let [all, remaining] = [&mut unskipping.shard, &mut skipping.shard].map(|shard| {
             assert_eq!(
                 apply(shard, START_TIME, (0..5).map(|_| Proposal::new(adjust_stock()))).events.len(),
                 5
             );
-            take_journal_events(shard)
+            take_decoded_events(shard)
         });
-        let skipped = if plain.shard.state_machine_version() == 1 { 0 } else { 2 };
+        let skipped = if unskipping.shard.state_machine_version() == 1 { 0 } else { 2 };
         assert_eq!(
             (remaining.as_slice(), skipping.shard.state_hash()),
-            (&all[skipped..], plain.shard.state_hash())
+            (&all[skipped..], unskipping.shard.state_hash())
         );
     }
 }
@@ -222,7 +228,7 @@ proptest! {
     /// The journal has every event that a consumer must still receive, also after a restart from a snapshot
     /// and after the activation of state machine version 2.
     #[test]
-    fn no_event_of_a_consumer_is_lost(actions in prop::collection::vec(action(), 1..60)) {
+    fn no_event_of_a_consumer_is_lost(actions in prop::collection::vec(action_strategy(), 1..60)) {
         let mut system = ShardAndModel::new();
         for action in &actions {
             system.perform(action);
@@ -242,8 +248,8 @@ fn full_outbox_drops_events_from_the_state_but_not_from_the_journal() {
         system.apply((0..4_000).map(|_| adjust_stock()).collect());
     }
     // The outbox filled up to its byte limit, at about 100 bytes per event.
-    let events = system.events.len();
-    assert!((OUTBOX_BYTES_MAX / 200..OUTBOX_BYTES_MAX / 50).contains(&events), "{events}");
+    let event_count = system.events.len();
+    assert!((OUTBOX_BYTES_MAX / 200..OUTBOX_BYTES_MAX / 50).contains(&event_count), "{event_count}");
     assert!(system.journal.keys().copied().eq(cursor + 1..=system.shard.event_sequence()));
     let oldest = system.shard.journal_start_cursor();
     system.perform(&Action::Reload);
@@ -258,7 +264,7 @@ fn full_outbox_drops_events_from_the_state_but_not_from_the_journal() {
 }
 
 #[test]
-fn blocks_are_bounded_and_can_be_read_from_any_cursor() {
+fn event_blocks_are_size_limited_and_readable_from_any_cursor() {
     let mut system = ShardAndModel::new();
     system.apply((0..2_000).map(|_| adjust_stock()).collect());
     let mut blocks = Vec::new();

@@ -9,7 +9,7 @@ use crate::fixtures::{
     INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, draw_mode, parse_valid, put_product,
     put_product_with_waitlist, queue_settings, reserve_one_unit, sale_terms, set_mode, waiting_list_command,
 };
-use crate::sample::SHARD;
+use crate::sample_shards::SHARD;
 
 /// When the queue opens and the draw closes.
 pub(crate) const OPENS_AT: UnixMillis = UnixMillis(START_TIME.0 + 60_000);
@@ -37,7 +37,7 @@ pub(crate) fn commands() -> [Vec<Command>; 2] {
         message: Some(Some(parse_valid("Now"))),
     };
     let expires_at = Some(OPENS_AT);
-    let before = vec![
+    let commands_before_opening = vec![
         Command::Subscribe(parse_valid("shop")),
         put_product("queue", sale_terms(5, 1)),
         put_product("draw", sale_terms(1, 1)),
@@ -66,7 +66,7 @@ pub(crate) fn commands() -> [Vec<Command>; 2] {
         join_waitlist("carol", "waitlist", 1),
         join_waitlist("alice", "cleared", 1),
     ];
-    let after = vec![
+    let commands_at_opening = vec![
         waiting_list_command(WaitingListCommand::Shuffle { queue: 0, seed: [6; 16] }),
         waiting_list_command(WaitingListCommand::ChangeQueue(parse_valid("queue"), patch)),
         waiting_list_command(WaitingListCommand::Admit {
@@ -81,16 +81,18 @@ pub(crate) fn commands() -> [Vec<Command>; 2] {
         leave("bob", WaitingListName::Waitlist(parse_valid("waitlist"))),
         waiting_list_command(WaitingListCommand::ClearWaitlist(parse_valid("cleared"))),
     ];
-    [before, after]
+    [commands_before_opening, commands_at_opening]
 }
 
 /// Returns a shard in the middle of a sale. The shard still holds all the events that it has emitted.
 pub(crate) fn shard() -> Shard {
-    let [before, after] = commands();
+    let [commands_before_opening, commands_at_opening] = commands();
     let mut shard = Shard::new(SHARD);
-    for (now, commands) in
-        [(START_TIME, vec![INIT_SHARD, UPGRADE_STATE_MACHINE_TO_V2]), (START_TIME, before), (OPENS_AT, after)]
-    {
+    for (now, commands) in [
+        (START_TIME, vec![INIT_SHARD, UPGRADE_STATE_MACHINE_TO_V2]),
+        (START_TIME, commands_before_opening),
+        (OPENS_AT, commands_at_opening),
+    ] {
         apply(&mut shard, now, commands.into_iter().map(Proposal::new)).assert_all_succeeded();
     }
     shard

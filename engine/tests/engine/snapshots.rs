@@ -13,9 +13,9 @@ use crate::fixtures::{
     self, INIT_SHARD, START_TIME, apply, order_id, proposal, put_product, reload_from_snapshot,
     reservation_id, reserve_one_unit, sale_terms, usd,
 };
-use crate::sample::{SHARD, shard_with_payments as shard, snapshot_chunks};
+use crate::sample_shards::{SHARD, shard_with_payments as shard, snapshot_chunks};
 
-fn load(chunks: &[Vec<u8>]) -> Result<Shard, Error> {
+fn load_chunks(chunks: &[Vec<u8>]) -> Result<Shard, Error> {
     fixtures::load_snapshot(SHARD, chunks)
 }
 
@@ -83,7 +83,7 @@ fn every_bit_flip_is_detected() {
             for bit in 0..8 {
                 let mut corrupted = chunks.clone();
                 corrupted[index][offset] ^= 1 << bit;
-                if let Ok(loaded) = load(&corrupted) {
+                if let Ok(loaded) = load_chunks(&corrupted) {
                     assert_eq!(
                         loaded.recompute_state_hash(),
                         shard.state_hash(),
@@ -123,7 +123,7 @@ fn truncated_chunk_is_an_error() {
         for len in 0..chunk.len() {
             let mut corrupted = chunks.clone();
             corrupted[index].truncate(len);
-            assert!(load(&corrupted).is_err(), "chunk {index} truncated to {len} bytes");
+            assert!(load_chunks(&corrupted).is_err(), "chunk {index} truncated to {len} bytes");
         }
     }
 }
@@ -132,17 +132,17 @@ fn truncated_chunk_is_an_error() {
 fn missing_repeated_and_swapped_chunks_are_errors() {
     let chunks = snapshot_chunks(&shard());
     for index in 0..chunks.len() {
-        assert!(load(&without_chunk(&chunks, index)).is_err(), "without chunk {index}");
+        assert!(load_chunks(&without_chunk(&chunks, index)).is_err(), "without chunk {index}");
         let mut repeated = chunks.clone();
         repeated.insert(index, chunks[index].clone());
-        assert!(load(&repeated).is_err(), "chunk {index} twice");
+        assert!(load_chunks(&repeated).is_err(), "chunk {index} twice");
         for other in index + 1..chunks.len() {
             let mut swapped = chunks.clone();
             swapped.swap(index, other);
-            assert!(load(&swapped).is_err(), "chunks {index} and {other} swapped");
+            assert!(load_chunks(&swapped).is_err(), "chunks {index} and {other} swapped");
         }
     }
-    assert!(matches!(load(&[]), Err(Error::OutOfOrder)));
+    assert!(matches!(load_chunks(&[]), Err(Error::OutOfOrder)));
 }
 
 #[test]
@@ -153,14 +153,14 @@ fn duplicate_records_are_detected_after_their_last_chunk() {
         let index = chunks.iter().position(|chunk| chunk[1] == tag).expect("the sample has every kind");
         let mut repeated = chunks.clone();
         repeated.insert(index, chunks[index].clone());
-        assert_eq!(load(&repeated).err(), Some(Error::DuplicateId), "section {tag}");
+        assert_eq!(load_chunks(&repeated).err(), Some(Error::DuplicateId), "section {tag}");
     }
     // Use a shard whose idempotency keys all have the same age. Otherwise the repeated chunk would be refused
     // as out of order, not as a duplicate.
-    let mut chunks = crate::sample::snapshot_chunks(&shard_with_orders(2));
+    let mut chunks = crate::sample_shards::snapshot_chunks(&shard_with_orders(2));
     let index = chunks.iter().position(|chunk| chunk[1] == 7).expect("the shard has idempotency records");
     chunks.insert(index, chunks[index].clone());
-    assert_eq!(load(&chunks).err(), Some(Error::DuplicateId));
+    assert_eq!(load_chunks(&chunks).err(), Some(Error::DuplicateId));
 }
 
 /// Returns a proposal that orders one unit of a product that costs nothing. Its ids and idempotency key are
@@ -187,19 +187,23 @@ fn shard_with_orders(count: u32) -> Shard {
 /// each partition also gets several entries.
 #[test]
 fn indexes_built_in_bulk_answer_like_those_built_by_commands() {
-    const ORDERS: u32 = 7_000;
-    let built = shard_with_orders(ORDERS);
+    const ORDER_COUNT: u32 = 7_000;
+    let built = shard_with_orders(ORDER_COUNT);
     let [loaded, built] = [reload_from_snapshot(&built), built].map(|mut shard| {
-        let queries = (0..u64::from(ORDERS) + 10).flat_map(|number| {
+        let queries = (0..u64::from(ORDER_COUNT) + 10).flat_map(|number| {
             [Query::Reservation(reservation_id(number), None), Query::Order(order_id(number), None)]
         });
         let responses = Vec::from_iter(queries.map(|query| shard.query(&query)));
         // For each order, send a retry, a new request by the same buyer, and a request by a new buyer.
-        let attempts = (0..ORDERS).flat_map(|n| {
-            [order_proposal(n, n), order_proposal(ORDERS + n, n), order_proposal(2 * ORDERS + n, ORDERS + n)]
+        let attempts = (0..ORDER_COUNT).flat_map(|n| {
+            [
+                order_proposal(n, n),
+                order_proposal(ORDER_COUNT + n, n),
+                order_proposal(2 * ORDER_COUNT + n, ORDER_COUNT + n),
+            ]
         });
         let applied = apply(&mut shard, START_TIME, attempts);
-        assert_eq!(shard.order_count(), 2 * ORDERS as usize);
+        assert_eq!(shard.order_count(), 2 * ORDER_COUNT as usize);
         (responses, applied, shard.state_hash())
     });
     assert!(loaded == built);
@@ -249,7 +253,7 @@ fn snapshot_ignores_later_changes() {
     shard.apply(&later, &mut Vec::new(), &mut Vec::new());
     assert_ne!(shard.state_hash(), hash_before);
     assert_eq!((snapshot.state_hash(), snapshot.recompute_state_hash()), (hash_before, hash_before));
-    let loaded = load(&snapshot.chunks().collect::<Vec<_>>()).expect("a fresh snapshot should load");
+    let loaded = load_chunks(&snapshot.chunks().collect::<Vec<_>>()).expect("a fresh snapshot should load");
     assert_eq!((loaded.state_hash(), loaded.event_sequence()), (hash_before, sequence));
 }
 

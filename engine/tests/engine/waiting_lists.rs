@@ -125,22 +125,22 @@ fn waitlist_request(product: &str) -> JoinRequest {
     JoinRequest::Waitlist { product: parse_valid(product), quantity: 1 }
 }
 
-fn restock(product: &str, units: u32) -> Command {
+fn restock_command(product: &str, units: u32) -> Command {
     let (id, product, reason) = (adjustment_id(1), parse_valid(product), parse_valid("a delivery"));
     Command::AdjustStock(AdjustStock { id, product, delta: units.into(), reason })
 }
 
-fn shuffle(seed: u128) -> Command {
+fn shuffle_command(seed: u128) -> Command {
     waiting_list_command(WaitingListCommand::Shuffle { queue: 0, seed: seed.to_le_bytes() })
 }
 
 /// Returns a shard whose queue is paused and has just reached its opening time. `buyers` buyers joined the
 /// queue before that time.
-fn shard_at_queue_opening(buyers: u32) -> TestShard {
+fn shard_at_queue_opening(buyer_count: u32) -> TestShard {
     let settings = QueueSettings { opens_at: Some(OPENS_AT), paused: true, ..queue_settings(MANY_BUYERS) };
     let mut test_shard =
         TestShard::new([put_product("x", sale_terms(10, 1)), set_mode("x", SaleMode::Queue(settings))]);
-    test_shard.execute(join_commands(0..buyers, queue_request("x")));
+    test_shard.execute(join_commands(0..buyer_count, queue_request("x")));
     test_shard.now = OPENS_AT;
     test_shard
 }
@@ -159,7 +159,9 @@ fn large_queue_is_shuffled_admitted_and_purged_over_several_batches() {
     test_shard.apply_and_compare_with_reloaded([]);
     test_shard
         .apply_and_compare_with_reloaded(
-            [shuffle(1)].into_iter().chain(join_commands(MANY_BUYERS..MANY_BUYERS + 1, queue_request("x"))),
+            [shuffle_command(1)]
+                .into_iter()
+                .chain(join_commands(MANY_BUYERS..MANY_BUYERS + 1, queue_request("x"))),
         )
         .assert_all_succeeded();
     assert_eq!(
@@ -206,12 +208,12 @@ fn large_queue_is_shuffled_admitted_and_purged_over_several_batches() {
 #[test]
 fn nobody_is_admitted_before_the_shuffle_is_complete() {
     let mut test_shard = shard_at_queue_opening(MANY_BUYERS);
-    test_shard.execute([set_mode("x", SaleMode::Queue(queue_settings(1))), shuffle(1)]);
+    test_shard.execute([set_mode("x", SaleMode::Queue(queue_settings(1))), shuffle_command(1)]);
     assert_eq!(test_shard.queue_view().admitted_total, 0);
     let admitted = buyers_with_status(EntryStatus::Admitted, &test_shard.apply_until_idle());
 
     let mut paused = shard_at_queue_opening(MANY_BUYERS);
-    paused.execute([shuffle(1)]);
+    paused.execute([shuffle_command(1)]);
     paused.apply_until_idle();
     let first = (0..MANY_BUYERS).filter(|&number| paused.queue_entry(number).entries_ahead == Some(0));
     assert_eq!(admitted, first.map(buyer).collect::<Vec<_>>());
@@ -223,7 +225,7 @@ fn reservations_get_only_units_beyond_waitlist_demand() {
     let mut test_shard = TestShard::new([put_product_with_waitlist("x", sale_terms(0, 1))]);
     test_shard.execute(join_commands(0..MANY_BUYERS / 3, waitlist_request("x")));
     let (mut commands, mut events, mut reserved) =
-        (vec![restock("x", MANY_BUYERS / 3 + SPARE_UNITS)], Vec::new(), Vec::new());
+        (vec![restock_command("x", MANY_BUYERS / 3 + SPARE_UNITS)], Vec::new(), Vec::new());
     for number in 0..20 {
         commands.push(Command::Reserve(reserve_one_unit(number, "x", &format!("bot-{number}"))));
         let applied = test_shard.apply_and_compare_with_reloaded(std::mem::take(&mut commands));
@@ -239,7 +241,7 @@ fn reservations_get_only_units_beyond_waitlist_demand() {
 }
 
 #[test]
-fn a_queue_admits_while_many_waitlists_use_up_the_budget() {
+fn queue_admits_buyers_while_waitlists_use_up_the_batch_work_limit() {
     let mut test_shard = TestShard::new([put_product("q", sale_terms(1, 1))]);
     test_shard.execute([set_mode(
         "q",
@@ -264,8 +266,9 @@ fn a_queue_admits_while_many_waitlists_use_up_the_budget() {
 #[test]
 fn frequent_batches_each_do_less_work() {
     let mut test_shard = TestShard::new([put_product_with_waitlist("x", sale_terms(0, 1))]);
-    test_shard
-        .execute(join_commands(0..MANY_BUYERS, waitlist_request("x")).chain([restock("x", MANY_BUYERS)]));
+    test_shard.execute(
+        join_commands(0..MANY_BUYERS, waitlist_request("x")).chain([restock_command("x", MANY_BUYERS)]),
+    );
     let offers = [1, 10].map(|elapsed| {
         test_shard.now = test_shard.now.after(DurationMillis(elapsed));
         buyers_with_status(EntryStatus::Offered, &apply(&mut test_shard.shard, test_shard.now, []).events)
@@ -275,17 +278,17 @@ fn frequent_batches_each_do_less_work() {
 }
 
 #[test]
-fn other_groups_progress_during_a_large_shuffle() {
+fn other_products_keep_selling_during_a_large_queue_shuffle() {
     let mut test_shard = shard_at_queue_opening(MANY_BUYERS);
     test_shard
         .execute([put_product("y", sale_terms(1, 1)), set_mode("y", SaleMode::Queue(queue_settings(1)))]);
     test_shard
         .execute([put_product_with_waitlist("z", sale_terms(0, 1)), put_product("plain", sale_terms(1, 1))]);
     test_shard.execute(join_commands(0..1, waitlist_request("z")));
-    let others = [restock("z", 1), Command::Reserve(reserve_one_unit(1, "plain", "alice"))];
+    let others = [restock_command("z", 1), Command::Reserve(reserve_one_unit(1, "plain", "alice"))];
     test_shard
         .apply_and_compare_with_reloaded(
-            [shuffle(1)].into_iter().chain(others).chain(join_commands(1..2, queue_request("y"))),
+            [shuffle_command(1)].into_iter().chain(others).chain(join_commands(1..2, queue_request("y"))),
         )
         .assert_all_succeeded();
     let events = test_shard.apply_and_compare_with_reloaded([]).events;
@@ -305,7 +308,7 @@ fn dropped_lists_disappear_at_once_and_are_deleted_over_several_batches() {
         force: true,
     });
     let clear = waiting_list_command(WaitingListCommand::ClearWaitlist(parse_valid("y")));
-    let commands = [open, clear, set_mode("x", SaleMode::Queue(queue_settings(1))), restock("y", 1)];
+    let commands = [open, clear, set_mode("x", SaleMode::Queue(queue_settings(1))), restock_command("y", 1)];
     test_shard.apply_and_compare_with_reloaded(commands).assert_all_succeeded();
     assert_eq!(
         test_shard.shard.buyer_entry(&WaitingListName::Queue(parse_valid("x")), &buyer(MANY_BUYERS - 1)),
@@ -320,7 +323,7 @@ fn dropped_lists_disappear_at_once_and_are_deleted_over_several_batches() {
 }
 
 #[test]
-fn large_draw_is_allocated_in_parts_and_purged() {
+fn large_lottery_is_decided_over_several_commands_and_purged() {
     let terms = SaleTerms { closes_at: Some(OPENS_AT.after(RECORD_RETENTION)), ..sale_terms(1_500, 1) };
     let mut test_shard = TestShard::new([put_product("x", terms), set_mode("x", draw_mode(OPENS_AT))]);
     test_shard.execute(join_commands(
@@ -384,7 +387,7 @@ fn every_order_of_four_buyers_is_equally_likely() {
     let mut counts = BTreeMap::<_, u32>::new();
     for seed in 0..24 * 200 {
         let mut test_shard = shard_at_queue_opening(4);
-        test_shard.execute([shuffle(seed)]);
+        test_shard.execute([shuffle_command(seed)]);
         *counts
             .entry([0, 1, 2, 3].map(|number| test_shard.queue_entry(number).entries_ahead))
             .or_default() += 1;
@@ -397,7 +400,7 @@ fn every_order_of_four_buyers_is_equally_likely() {
 #[test]
 fn position_does_not_depend_on_the_time_of_arrival() {
     let mut test_shard = shard_at_queue_opening(MANY_BUYERS);
-    test_shard.execute([shuffle(7)]);
+    test_shard.execute([shuffle_command(7)]);
     test_shard.apply_until_idle();
     let decile = |position: u32| (position * 10 / MANY_BUYERS) as usize;
     let mut counts = [[0; 10]; 10];

@@ -19,7 +19,7 @@ impl ExplorationStats {
     fn record(&mut self, state: &SystemState) {
         self.state_count += 1;
         if state.is_final() {
-            let (granted, refused) = state.granted_and_refused();
+            let (granted, refused) = state.granted_and_refused_counts();
             self.max_transfers = self.max_transfers.max(state.transfer_count());
             self.max_granted = self.max_granted.max(granted);
             self.max_refused = self.max_refused.max(refused);
@@ -51,10 +51,10 @@ pub(crate) fn explore(scenario: &Scenario) -> ExplorationStats {
         if state.is_final() {
             graph.final_states.push(index);
         }
-        for step in state.enabled_transitions() {
+        for transition in state.enabled_transitions() {
             let mut next = state.clone();
-            let violation = next.apply_transition(step).err();
-            let (to, is_new) = graph.add(next.state_key(), Some((index, step)));
+            let violation = next.apply_transition(transition).err();
+            let (to, is_new) = graph.add(next.state_key(), Some((index, transition)));
             if let Some(violation) = violation {
                 panic!("{violation}\nin {scenario:?}\nafter {:?}", graph.path(to));
             }
@@ -95,8 +95,8 @@ impl StateGraph {
     /// Returns the transitions that lead from the initial state to the state `index`.
     fn path(&self, mut index: usize) -> Vec<Transition> {
         let mut path = Vec::new();
-        while let Some((previous, step)) = self.parents[index] {
-            path.push(step);
+        while let Some((previous, transition)) = self.parents[index] {
+            path.push(transition);
             index = previous;
         }
         path.reverse();

@@ -9,43 +9,47 @@ mod explore;
 #[allow(dead_code, reason = "this test uses only some of the fixtures")]
 #[path = "../engine/fixtures.rs"]
 mod fixtures;
-mod plans;
 mod system_state;
+mod transfer_plans;
 
 use explore::explore;
 use system_state::{BuyerPlan, Scenario};
 
-fn reserving_buyer(home: u16, quantity: u32) -> BuyerPlan {
-    BuyerPlan { home_lane: home, quantity, cancels: false }
+fn reserving_buyer(home_lane: u16, quantity: u32) -> BuyerPlan {
+    BuyerPlan { home_lane, quantity, cancels: false }
 }
 
-fn cancelling_buyer(home: u16, quantity: u32) -> BuyerPlan {
-    BuyerPlan { home_lane: home, quantity, cancels: true }
+fn cancelling_buyer(home_lane: u16, quantity: u32) -> BuyerPlan {
+    BuyerPlan { home_lane, quantity, cancels: true }
 }
 
 /// A unit is released on one lane just before another unit is reserved on a different lane. Reading the lanes
 /// one after another can then find no units, although a unit was available at all times. The product must not
 /// be reported as sold out.
 #[test]
-fn units_moving_during_scan_are_not_sold_out() {
+fn product_is_not_reported_sold_out_when_stock_changes_between_lane_reads() {
     let buyers = vec![cancelling_buyer(1, 1), reserving_buyer(0, 1), reserving_buyer(1, 1)];
-    explore(&Scenario { stock: 2, lanes: 2, buyers, lost_responses: 0, failovers: 0 }).assert_outcomes(3, 1);
+    explore(&Scenario { stock: 2, lane_count: 2, buyers, lost_responses_max: 0, failovers_max: 0 })
+        .assert_outcomes(3, 1);
 }
 
 #[test]
 fn last_unit_is_sold_once() {
     let buyers = vec![reserving_buyer(0, 1), reserving_buyer(1, 1), reserving_buyer(0, 1)];
-    explore(&Scenario { stock: 2, lanes: 2, buyers, lost_responses: 1, failovers: 1 }).assert_outcomes(2, 1);
+    explore(&Scenario { stock: 2, lane_count: 2, buyers, lost_responses_max: 1, failovers_max: 1 })
+        .assert_outcomes(2, 1);
 }
 
 #[test]
 fn competing_lanes_do_not_lose_units() {
     let buyers = vec![reserving_buyer(0, 2), reserving_buyer(1, 2)];
-    explore(&Scenario { stock: 2, lanes: 2, buyers, lost_responses: 1, failovers: 1 }).assert_outcomes(1, 1);
+    explore(&Scenario { stock: 2, lane_count: 2, buyers, lost_responses_max: 1, failovers_max: 1 })
+        .assert_outcomes(1, 1);
 }
 
 #[test]
 fn units_are_gathered_from_several_lanes() {
     let buyers = vec![reserving_buyer(0, 3), cancelling_buyer(1, 1)];
-    explore(&Scenario { stock: 3, lanes: 3, buyers, lost_responses: 0, failovers: 0 }).assert_outcomes(2, 1);
+    explore(&Scenario { stock: 3, lane_count: 3, buyers, lost_responses_max: 0, failovers_max: 0 })
+        .assert_outcomes(2, 1);
 }

@@ -16,7 +16,7 @@ use crate::fixtures::{
     reserve_one_unit, sale_terms,
 };
 
-const PRODUCT: &str = "shoe";
+const PRODUCT_ID: &str = "shoe";
 /// Maximum transfers in one explored sequence of transitions. More would mean that units bounce between
 /// lanes.
 const TRANSFERS_MAX: u64 = 16;
@@ -25,12 +25,12 @@ const TRANSFERS_MAX: u64 = 16;
 #[derive(Clone, Debug)]
 pub(crate) struct Scenario {
     pub(crate) stock: u64,
-    pub(crate) lanes: u16,
+    pub(crate) lane_count: u16,
     pub(crate) buyers: Vec<BuyerPlan>,
     /// The total number of responses to transfer commands that may be lost.
-    pub(crate) lost_responses: u8,
+    pub(crate) lost_responses_max: u8,
     /// The total number of times that a new coordinator may take over.
-    pub(crate) failovers: u8,
+    pub(crate) failovers_max: u8,
 }
 
 /// A buyer's request.
@@ -107,10 +107,10 @@ pub(crate) struct SystemState {
 impl SystemState {
     /// Creates the lanes and lets the coordinator share out the stock.
     pub(crate) fn new(scenario: Scenario) -> SystemState {
-        let terms = SaleTerms { lane_count: scenario.lanes, ..sale_terms(scenario.stock, 100) };
-        let mut logs = vec![vec![INIT_SHARD, UPGRADE_STATE_MACHINE_TO_V2, put_product(PRODUCT, terms)]];
+        let terms = SaleTerms { lane_count: scenario.lane_count, ..sale_terms(scenario.stock, 100) };
+        let mut logs = vec![vec![INIT_SHARD, UPGRADE_STATE_MACHINE_TO_V2, put_product(PRODUCT_ID, terms)]];
         let source = replay_log(0, &logs[0]).0.lane_terms(&product_id()).expect("lane 0 exists");
-        logs.extend((1..scenario.lanes).map(|lane| {
+        logs.extend((1..scenario.lane_count).map(|lane| {
             vec![
                 INIT_SHARD,
                 UPGRADE_STATE_MACHINE_TO_V2,
@@ -124,11 +124,11 @@ impl SystemState {
             rebalancer: Rebalancer::new(product_id()),
             round: None,
             pending_transfers: Vec::new(),
-            lost_responses_left: scenario.lost_responses,
-            failovers_left: scenario.failovers,
+            lost_responses_left: scenario.lost_responses_max,
+            failovers_left: scenario.failovers_max,
             scenario: Rc::new(scenario),
         };
-        (0..state.scenario.lanes).for_each(|lane| state.read_lane(lane).expect("no buyer is waiting"));
+        (0..state.scenario.lane_count).for_each(|lane| state.read_lane(lane).expect("no buyer is waiting"));
         while !state.pending_transfers.is_empty() {
             state.advance_transfer(0, true);
         }
@@ -163,7 +163,7 @@ impl SystemState {
         let is_unread = |&lane: &u16| {
             self.round.as_ref().map_or(can_start, |round| round.views[usize::from(lane)].is_none())
         };
-        transitions.extend((0..self.scenario.lanes).filter(is_unread).map(Transition::Read));
+        transitions.extend((0..self.scenario.lane_count).filter(is_unread).map(Transition::Read));
         transitions.extend((0..self.pending_transfers.len()).map(Transition::Transfer));
         transitions.extend(
             (0..self.pending_transfers.len())
@@ -207,11 +207,11 @@ impl SystemState {
 
     /// Returns whether every buyer has been granted or refused, and no unit is left in transit.
     pub(crate) fn is_final(&self) -> bool {
-        let (granted, refused) = self.granted_and_refused();
+        let (granted, refused) = self.granted_and_refused_counts();
         granted + refused == self.buyers.len() && !self.has_unsettled_transfer()
     }
 
-    pub(crate) fn granted_and_refused(&self) -> (usize, usize) {
+    pub(crate) fn granted_and_refused_counts(&self) -> (usize, usize) {
         let count = |state: BuyerState| self.buyers.iter().filter(|buyer| **buyer == state).count();
         (count(BuyerState::Holding) + count(BuyerState::Cancelled), count(BuyerState::Refused))
     }
@@ -219,7 +219,7 @@ impl SystemState {
     /// Returns the number of transfers, excluding those that first shared out the stock.
     pub(crate) fn transfer_count(&self) -> u64 {
         let links = self.views.iter().flat_map(|view| &view.links);
-        links.map(|link| link.last_sent_number).sum::<u64>() - u64::from(self.scenario.lanes - 1)
+        links.map(|link| link.last_sent_number).sum::<u64>() - u64::from(self.scenario.lane_count - 1)
     }
 
     fn has_unsettled_transfer(&self) -> bool {
@@ -240,11 +240,11 @@ impl SystemState {
             return;
         }
         let is_at_home = |name: &String| {
-            home_lane(&product_id(), &parse_valid(name), self.scenario.lanes) == plan.home_lane
+            home_lane(&product_id(), &parse_valid(name), self.scenario.lane_count) == plan.home_lane
         };
         let name =
             (0..).map(|suffix: u32| format!("buyer-{index}-{suffix}")).find(is_at_home).expect("a name");
-        let reserve = Reserve { quantity: plan.quantity, ..reserve_one_unit(number, PRODUCT, &name) };
+        let reserve = Reserve { quantity: plan.quantity, ..reserve_one_unit(number, PRODUCT_ID, &name) };
         self.buyers[index] = match self.apply_to_lane(plan.home_lane, Command::Reserve(reserve)) {
             Outcome::Done(_) => BuyerState::Holding,
             Outcome::Refused(Refusal::SoldOut { .. }) => BuyerState::Waiting { was_sold_out: false },
@@ -343,7 +343,7 @@ impl SystemState {
 }
 
 fn product_id() -> ProductId {
-    parse_valid(PRODUCT)
+    parse_valid(PRODUCT_ID)
 }
 
 /// Returns the view of the shard's lane with the stock version set to 0. No decision depends on the version.

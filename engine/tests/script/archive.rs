@@ -76,7 +76,7 @@ impl Archiver {
 
 fn parse_version(words: &mut Tokenizer<'_>) -> Option<u64> {
     let mut version = None;
-    while let Some(word) = words.next() {
+    while let Some(word) = words.next_word() {
         match word {
             "version" => version = Some(words.parse("a number")),
             _ => words.parse_option(word),

@@ -15,13 +15,13 @@ pub(crate) fn parse_time(text: &str) -> Option<UnixMillis> {
     let mut parts = clock.split(':');
     let (hours, minutes) = (parts.next()?.parse::<u64>().ok()?, parts.next()?.parse::<u64>().ok()?);
     let (seconds, millis) = match parts.next() {
-        Some(seconds) => seconds_and_millis(seconds)?,
+        Some(seconds) => parse_seconds_and_millis(seconds)?,
         None => (0, 0),
     };
     Some(UnixMillis(DAY_ZERO_MS + days * DAY_MS + ((hours * 60 + minutes) * 60 + seconds) * 1_000 + millis))
 }
 
-fn seconds_and_millis(text: &str) -> Option<(u64, u64)> {
+fn parse_seconds_and_millis(text: &str) -> Option<(u64, u64)> {
     match text.split_once('.') {
         Some((seconds, millis)) => Some((seconds.parse().ok()?, millis.parse().ok()?)),
         None => Some((text.parse().ok()?, 0)),

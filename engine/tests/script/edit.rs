@@ -9,7 +9,7 @@ use super::tokenizer::Tokenizer;
 pub(crate) fn parse_edit(words: &mut Tokenizer<'_>) -> EditReservation {
     let mut edit =
         EditReservation { reservation: words.parse_reservation_id(), ..EditReservation::default() };
-    while let Some(word) = words.next() {
+    while let Some(word) = words.next_word() {
         match word {
             "by" | "for" => (edit.buyer, edit.is_from_buyer) = (Some(words.parse("a buyer")), word == "by"),
             "contact" => edit.is_contact_details = true,

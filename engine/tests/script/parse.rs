@@ -22,7 +22,7 @@ pub(crate) struct ParsedCommand {
     pub(crate) proposal: Proposal,
     /// The idempotency key with its sender and route, if the line has a key. The script runner derives
     /// `proposal.key_fingerprint` from it.
-    pub(crate) scope: Option<IdempotencyScope>,
+    pub(crate) idempotency_scope: Option<IdempotencyScope>,
     /// The state machine version under which the command is applied.
     pub(crate) state_machine_version: u16,
 }
@@ -30,19 +30,19 @@ pub(crate) struct ParsedCommand {
 /// Parses a command with its idempotency key, deadline and state machine version. A `put` line lists only the
 /// product fields that change. The other fields come from the product in `shard`, or from a default product
 /// whose sale opens at `now`.
-pub(crate) fn parse_request(
+pub(crate) fn parse_command_line(
     line: &str,
     shard: &Shard,
     now: UnixMillis,
     archiver: &mut Archiver,
 ) -> ParsedCommand {
     let mut words = Tokenizer::new(line);
-    let verb = words.next().unwrap_or_default();
+    let verb = words.next_word().unwrap_or_default();
     let command = match verb {
         "archive-orders" | "restore" | "rewrite" => archiver.parse_command(verb, &mut words, shard),
         _ => parse_command(verb, &mut words, shard, now),
     };
-    while let Some(word) = words.next() {
+    while let Some(word) = words.next_word() {
         words.parse_option(word);
     }
     let options = words.options;
@@ -53,10 +53,10 @@ pub(crate) fn parse_request(
         key_fingerprint: None,
         not_after: options.not_after.unwrap_or(UnixMillis::NEVER),
     };
-    let scope = options.key.map(|key| IdempotencyScope { principal, route, key });
+    let idempotency_scope = options.key.map(|key| IdempotencyScope { principal, route, key });
     ParsedCommand {
         proposal,
-        scope,
+        idempotency_scope,
         state_machine_version: options.state_machine_version.unwrap_or(shard.state_machine_version()),
     }
 }
@@ -137,7 +137,7 @@ fn parse_put_product(words: &mut Tokenizer<'_>, shard: &Shard, now: UnixMillis) 
     let mut terms = shard.product(&product).map_or(defaults, |view| view.terms);
     let (mut if_revision, mut lane, mut version, mut archived) = (None, None, 1, false);
     let (mut details, mut paused) = (None::<ProductDetails>, None);
-    while let Some(word) = words.next() {
+    while let Some(word) = words.next_word() {
         match word {
             "name" => terms.name = words.parse("a name"),
             "stock" => terms.stock = words.parse("units"),
@@ -183,7 +183,7 @@ fn parse_put_product(words: &mut Tokenizer<'_>, shard: &Shard, now: UnixMillis) 
 fn parse_acknowledge(words: &mut Tokenizer<'_>) -> AcknowledgeEvents {
     let (consumer, sequence) = (words.parse("a consumer"), words.parse("a number"));
     let mut command = AcknowledgeEvents { consumer, sequence, replay_count: Default::default() };
-    while let Some(word) = words.next() {
+    while let Some(word) = words.next_word() {
         match word {
             "replays" => command.replay_count.0 = words.parse("a number"),
             _ => words.parse_option(word),
@@ -196,7 +196,7 @@ fn parse_adjust_stock(words: &mut Tokenizer<'_>) -> AdjustStock {
     let product = words.parse("a product");
     let id = id_names::parse_adjustment_id("a1").expect("a name");
     let mut adjust = AdjustStock { id, product, delta: 0, reason: parse_valid("counted again") };
-    while let Some(word) = words.next() {
+    while let Some(word) = words.next_word() {
         match word {
             "by" => adjust.delta = words.parse("units"),
             "because" => adjust.reason = words.parse("a reason"),
@@ -217,7 +217,7 @@ pub(crate) fn parse_reserve(words: &mut Tokenizer<'_>) -> (Reserve, Option<Payme
         ..reserve_one_unit(0, &product, "nobody")
     };
     let mut params = None;
-    while let Some(word) = words.next() {
+    while let Some(word) = words.next_word() {
         match word {
             "for" => reserve.buyer = words.parse("a buyer"),
             "quantity" => reserve.quantity = words.parse("units"),
@@ -248,7 +248,7 @@ fn default_order_id(reservation: ReservationId) -> OrderId {
 fn parse_reservation_and_buyer(words: &mut Tokenizer<'_>) -> (ReservationId, Option<BuyerId>) {
     let reservation = words.parse_reservation_id();
     let mut buyer = None;
-    while let Some(word) = words.next() {
+    while let Some(word) = words.next_word() {
         match word {
             "by" => buyer = Some(words.parse("a buyer")),
             _ => words.parse_option(word),
@@ -267,7 +267,7 @@ fn parse_confirm(words: &mut Tokenizer<'_>) -> Confirm {
         payment: parse_valid("pay-1"),
         paid: usd(0),
     };
-    while let Some(word) = words.next() {
+    while let Some(word) = words.next_word() {
         match word {
             "by" => confirm.buyer = Some(words.parse("a buyer")),
             "order" => confirm.order = words.parse_order_id(),
@@ -283,7 +283,7 @@ fn parse_pay(words: &mut Tokenizer<'_>) -> Pay {
     let reservation = words.parse_reservation_id();
     let mut order = default_order_id(reservation);
     let (mut buyer, mut params) = (None::<BuyerId>, parse_payment_params(&mut Tokenizer::new("visa")));
-    while let Some(word) = words.next() {
+    while let Some(word) = words.next_word() {
         match word {
             "by" => buyer = Some(words.parse("a buyer")),
             "order" => order = words.parse_order_id(),
@@ -314,7 +314,7 @@ fn parse_payment_option(word: &str, words: &mut Tokenizer<'_>, options: &mut Pay
 fn parse_return_units(words: &mut Tokenizer<'_>) -> ReturnUnits {
     let id = id_names::parse_return_id("t1").expect("a name");
     let mut command = ReturnUnits { id, order: words.parse_order_id(), quantity: 1 };
-    while let Some(word) = words.next() {
+    while let Some(word) = words.next_word() {
         match word {
             "quantity" => command.quantity = words.parse("units"),
             "as" => command.id = words.parse_with("a name like t1", id_names::parse_return_id),
@@ -328,7 +328,7 @@ fn parse_refund(words: &mut Tokenizer<'_>) -> Refund {
     let order = words.parse_order_id();
     let mut refund =
         Refund { id: id_names::parse_refund_id("f1").expect("a name"), order, amount: None, restock: false };
-    while let Some(word) = words.next() {
+    while let Some(word) = words.next_word() {
         match word {
             "amount" => refund.amount = Some(words.parse_amount()),
             "restock" => refund.restock = true,
@@ -340,8 +340,8 @@ fn parse_refund(words: &mut Tokenizer<'_>) -> Refund {
 }
 
 pub(crate) fn parse_query(words: &mut Tokenizer<'_>) -> Query {
-    let name = words.next().unwrap_or_else(|| words.panic_expected("an object to show"));
-    let mut buyer = || (words.next() == Some("for")).then(|| words.parse("a buyer"));
+    let name = words.next_word().unwrap_or_else(|| words.panic_expected("an object to show"));
+    let mut buyer = || (words.next_word() == Some("for")).then(|| words.parse("a buyer"));
     if let Some(id) = id_names::parse_reservation_id(name) {
         Query::Reservation(id, buyer())
     } else if let Some(id) = id_names::parse_order_id(name) {
@@ -360,7 +360,7 @@ pub(crate) fn parse_query(words: &mut Tokenizer<'_>) -> Query {
 fn parse_transfer(verb: &str, words: &mut Tokenizer<'_>) -> Command {
     let product = words.parse("a product");
     let mut transfer = LaneTransfer { product, from: 0, to: 0, number: 1, units: 1 };
-    while let Some(word) = words.next() {
+    while let Some(word) = words.next_word() {
         match word {
             "units" => transfer.units = words.parse("units"),
             "from" => transfer.from = words.parse("a lane"),
@@ -392,7 +392,7 @@ pub(crate) fn parse_metadata(words: &mut Tokenizer<'_>) -> Metadata {
 
 fn parse_change_status(words: &mut Tokenizer<'_>) -> Command {
     let product = words.parse("a product");
-    let change = match (words.next(), words.next()) {
+    let change = match (words.next_word(), words.next_word()) {
         (Some("pause"), Some("if-revision")) => StatusChange::Pause,
         (Some("resume"), Some("if-revision")) => StatusChange::Resume,
         (Some("archive"), Some("if-revision")) => StatusChange::Archive,
@@ -403,7 +403,7 @@ fn parse_change_status(words: &mut Tokenizer<'_>) -> Command {
 
 fn parse_change_group(words: &mut Tokenizer<'_>) -> Command {
     let (group, mut change) = (words.parse("a group"), GroupChange::default());
-    while let Some(word) = words.next() {
+    while let Some(word) = words.next_word() {
         match word {
             "pause" | "resume" => change.paused = Some(word == "pause"),
             "opens" => change.opens_at = Some(words.parse_time()),
@@ -424,7 +424,7 @@ fn parse_change_stock(words: &mut Tokenizer<'_>) -> Command {
         expected_sold: None,
         if_revision: None,
     };
-    while let Some(word) = words.next() {
+    while let Some(word) = words.next_word() {
         match word {
             "by" => command.change = StockChange::Delta(words.parse("units")),
             "total" => command.change = StockChange::Total(words.parse("units")),

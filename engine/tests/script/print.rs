@@ -348,8 +348,8 @@ pub(crate) fn format_refusal(refusal: &Refusal) -> String {
     }
 }
 
-fn format_conflict(status: &ConflictState) -> String {
-    match status {
+fn format_conflict(conflict_state: &ConflictState) -> String {
+    match conflict_state {
         ConflictState::Product(status) => format!("conflict, the product is {}", variant_to_words(status)),
         ConflictState::Reservation(status) => format!("conflict, it is {}", variant_to_words(status)),
         ConflictState::Order(status) => format!("conflict, the order is {}", variant_to_words(status)),
@@ -372,7 +372,7 @@ fn format_conflict(status: &ConflictState) -> String {
         | ConflictState::LanesWithGroupLimit
         | ConflictState::LanesWithWaitlist
         | ConflictState::BuyerCountsAgainstLimit => {
-            format!("conflict, {}", variant_to_words(status))
+            format!("conflict, {}", variant_to_words(conflict_state))
         }
         ConflictState::NoPendingAction(status) => {
             format!("conflict, no pending action, it is {}", variant_to_words(status))
@@ -446,12 +446,12 @@ fn format_money(money: Money) -> String {
     format!("{} {}", format_amount(money.amount), money.currency)
 }
 
-fn format_amount(minor: u64) -> String {
-    format!("{}.{:02}", minor / 100, minor % 100)
+fn format_amount(minor_units: u64) -> String {
+    format!("{}.{:02}", minor_units / 100, minor_units % 100)
 }
 
-fn format_signed_amount(minor: i64) -> String {
-    format!("{}{}", if minor < 0 { "-" } else { "" }, format_amount(minor.unsigned_abs()))
+fn format_signed_amount(minor_units: i64) -> String {
+    format!("{}{}", if minor_units < 0 { "-" } else { "" }, format_amount(minor_units.unsigned_abs()))
 }
 
 /// Converts a variant's name to lower-case words: `SalePaused` becomes `sale paused`.

@@ -15,7 +15,7 @@ use crate::fixtures::{START_TIME, parse_valid};
 pub(crate) fn parse_task_report(words: &mut Tokenizer<'_>) -> PaymentTaskReport {
     let reservation = words.parse_reservation_id();
     let (mut attempt, mut last_seen_event, mut parsed) = (1, u64::MAX, None);
-    while let Some(word) = words.next() {
+    while let Some(word) = words.next_word() {
         match word {
             "try" => attempt = words.parse("a number"),
             "seen-event" => last_seen_event = words.parse("a number"),
@@ -119,7 +119,7 @@ pub(crate) fn parse_provider_event(words: &mut Tokenizer<'_>) -> ProviderEvent {
     let reservation = words.parse_reservation_id();
     let event = parse_valid("evt-1");
     let mut provider_event = ProviderEvent { event, reservation, intent: None, refund: None };
-    while let Some(word) = words.next() {
+    while let Some(word) = words.next_word() {
         match word {
             "event" => provider_event.event = words.parse("an event"),
             "intent" => provider_event.intent = Some(words.parse("an intent")),

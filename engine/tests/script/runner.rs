@@ -34,7 +34,11 @@ fn run_line<'a>(
 ) -> Vec<String> {
     if let Some(command) = line.strip_prefix("- ") {
         batch.push(command);
-        return if next_line.starts_with("- ") { Vec::new() } else { session.send(&std::mem::take(batch)) };
+        return if next_line.starts_with("- ") {
+            Vec::new()
+        } else {
+            session.send_batch(&std::mem::take(batch))
+        };
     }
     if let Some((times, command)) = line.split_once(" times ") {
         let times = times.parse().expect("expected a number before 'times'");
@@ -48,7 +52,7 @@ fn run_line<'a>(
 fn run_repeated(times: u32, command: &str, session: &mut ScriptSession) -> Vec<String> {
     let mut output = Vec::<(String, u32)>::new();
     for number in 1..=times {
-        for line in session.send(&[command.replace('#', &number.to_string()).as_str()]) {
+        for line in session.send_batch(&[command.replace('#', &number.to_string()).as_str()]) {
             match output.iter_mut().find(|(earlier_line, _)| *earlier_line == line) {
                 Some((_, count)) => *count += 1,
                 None => output.push((line, 1)),

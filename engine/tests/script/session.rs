@@ -14,7 +14,7 @@ use super::parse::{self, ParsedCommand};
 use super::tokenizer::Tokenizer;
 use super::{clock, id_names, print, waiting_lists};
 use crate::fixtures::{
-    ApplyOutput, INIT_SHARD, apply_batch, reload_from_snapshot, snapshot_contains, take_journal_events,
+    ApplyOutput, INIT_SHARD, apply_batch, reload_from_snapshot, snapshot_contains, take_decoded_events,
 };
 
 /// The state of a running script. It remembers the stock and payment tasks that it last printed, so that it
@@ -26,7 +26,7 @@ pub(crate) struct ScriptSession {
     printed_tasks: BTreeMap<ReservationId, Vec<String>>,
     /// The shard's events by sequence number. The shard does not keep events, archived orders or statistics
     /// itself, so this field and the next two store them, as a real node would.
-    journal: BTreeMap<u64, Event>,
+    events_by_sequence: BTreeMap<u64, Event>,
     archiver: Archiver,
     stats: BTreeMap<ProductId, SalesStats>,
     /// Whether the shard is reloaded from its snapshot before every step.
@@ -43,7 +43,7 @@ impl ScriptSession {
             now,
             printed_stock: BTreeMap::new(),
             printed_tasks: BTreeMap::new(),
-            journal: BTreeMap::new(),
+            events_by_sequence: BTreeMap::new(),
             archiver: Archiver::default(),
             stats: BTreeMap::new(),
             reloads_before_each_step: false,
@@ -63,13 +63,13 @@ impl ScriptSession {
             self.reload();
         }
         let words = &mut Tokenizer::new(line);
-        match words.next().unwrap_or_default() {
+        match words.next_word().unwrap_or_default() {
             "at" => self.now = words.parse_time(),
             "after" => self.now = self.now.after(words.parse_duration()),
             "uninitialized" => self.shard = Shard::new(SHARD),
             "together" => {}
             "plan" => {
-                let archived_by = words.next().map_or(self.now, |_| words.parse_time());
+                let archived_by = words.next_word().map_or(self.now, |_| words.parse_time());
                 return self.archiver.plan(&self.shard, archived_by);
             }
             "tick" => return self.apply(Vec::new(), INITIAL_STATE_MACHINE_VERSION),
@@ -77,7 +77,7 @@ impl ScriptSession {
                 self.reload();
                 return vec!["loaded, with the same hash".into()];
             }
-            verb => return self.run_read_only_step(verb, words).unwrap_or_else(|| self.send(&[line])),
+            verb => return self.run_read_only_step(verb, words).unwrap_or_else(|| self.send_batch(&[line])),
         }
         Vec::new()
     }
@@ -85,8 +85,12 @@ impl ScriptSession {
     fn reload(&mut self) {
         self.shard = reload_from_snapshot(&self.shard);
         self.stats = self.shard.take_changed_stats().into_iter().collect();
-        for event in take_journal_events(&mut self.shard) {
-            assert_eq!(self.journal.get(&event.sequence), Some(&event), "a snapshot holds only known events");
+        for event in take_decoded_events(&mut self.shard) {
+            assert_eq!(
+                self.events_by_sequence.get(&event.sequence),
+                Some(&event),
+                "a snapshot holds only known events"
+            );
         }
     }
 
@@ -102,7 +106,7 @@ impl ScriptSession {
                 vec![self.format_query_result(&Query::Refunds {
                     order,
                     limit,
-                    after: words.next().and_then(id_names::parse_refund_id),
+                    after: words.next_word().and_then(id_names::parse_refund_id),
                 })]
             }
             "check" => {
@@ -113,7 +117,7 @@ impl ScriptSession {
                     has_payment_params: params.is_some(),
                     expected_amount,
                 };
-                match shard.check_attempt(attempt, false) {
+                match shard.check_reservation_attempt(attempt, false) {
                     Ok(availability) => vec![print::format_availability(&availability)],
                     Err(refusal) => vec![format_refused(&refusal)],
                 }
@@ -169,30 +173,31 @@ impl ScriptSession {
             return vec!["no consumer of that name: subscribe first".into()];
         };
         let mut events: Vec<Event> =
-            self.journal.range(cursor + 1..).map(|(_, event)| event.clone()).collect();
+            self.events_by_sequence.range(cursor + 1..).map(|(_, event)| event.clone()).collect();
         events.iter_mut().for_each(|event| self.shard.erased_buyers().redact_event(event));
         lines_or_fallback(events.iter().map(print::format_event).collect(), "no content")
     }
 
     /// Sends commands as one batch.
-    pub(crate) fn send(&mut self, commands: &[&str]) -> Vec<String> {
+    pub(crate) fn send_batch(&mut self, commands: &[&str]) -> Vec<String> {
         let requests: Vec<_> = commands
             .iter()
-            .map(|line| parse::parse_request(line, &self.shard, self.now, &mut self.archiver))
+            .map(|line| parse::parse_command_line(line, &self.shard, self.now, &mut self.archiver))
             .collect();
-        let rules = requests
+        let state_machine_version = requests
             .iter()
             .map(|request| request.state_machine_version)
             .max()
             .unwrap_or(INITIAL_STATE_MACHINE_VERSION);
         let secret = self.shard.secret().copied().unwrap_or_default();
-        let proposals = requests.into_iter().map(|ParsedCommand { mut proposal, scope, .. }| {
-            proposal.key_fingerprint =
-                scope.map(|scope| IdempotencyFingerprint::new(&secret, &scope, &proposal.command));
-            proposal
-        });
+        let proposals =
+            requests.into_iter().map(|ParsedCommand { mut proposal, idempotency_scope, .. }| {
+                proposal.key_fingerprint = idempotency_scope
+                    .map(|scope| IdempotencyFingerprint::new(&secret, &scope, &proposal.command));
+                proposal
+            });
         let proposals = proposals.collect();
-        self.apply(proposals, rules)
+        self.apply(proposals, state_machine_version)
     }
 
     fn apply(&mut self, proposals: Vec<Proposal>, state_machine_version: u16) -> Vec<String> {
@@ -212,8 +217,8 @@ impl ScriptSession {
             "the incremental hash should match the recomputed one"
         );
         self.check_payments();
-        self.journal
-            .extend(take_journal_events(&mut self.shard).into_iter().map(|event| (event.sequence, event)));
+        self.events_by_sequence
+            .extend(take_decoded_events(&mut self.shard).into_iter().map(|event| (event.sequence, event)));
         self.stats.extend(self.shard.take_changed_stats());
         let outcomes = outcomes.iter().map(|outcome| self.format_outcome(outcome));
         let mut lines = outcomes.collect::<Vec<_>>();

@@ -27,7 +27,7 @@ impl<'a> Tokenizer<'a> {
         Tokenizer { step, rest: step.trim(), options: CommandOptions::default() }
     }
 
-    pub(crate) fn next(&mut self) -> Option<&'a str> {
+    pub(crate) fn next_word(&mut self) -> Option<&'a str> {
         let rest = self.rest.trim_start();
         let (word, rest) = match rest.strip_prefix('"') {
             Some(quoted) => quoted.split_once('"').unwrap_or_else(|| self.panic_expected("a closing quote")),
@@ -39,7 +39,7 @@ impl<'a> Tokenizer<'a> {
 
     /// Converts the next word with `read`. Panics if the word is missing or invalid.
     pub(crate) fn parse_with<T>(&mut self, expected: &str, read: impl FnOnce(&str) -> Option<T>) -> T {
-        let word = self.next().unwrap_or_else(|| self.panic_expected(expected));
+        let word = self.next_word().unwrap_or_else(|| self.panic_expected(expected));
         read(word).unwrap_or_else(|| self.panic_expected(expected))
     }
 
@@ -62,8 +62,8 @@ impl<'a> Tokenizer<'a> {
 
     pub(crate) fn parse_amount(&mut self) -> u64 {
         self.parse_with("an amount like 99.00", |word| {
-            let (whole, cents) = word.split_once('.').unwrap_or((word, "00"));
-            Some(whole.parse::<u64>().ok()? * 100 + cents.parse::<u64>().ok()?)
+            let (major_units, cents) = word.split_once('.').unwrap_or((word, "00"));
+            Some(major_units.parse::<u64>().ok()? * 100 + cents.parse::<u64>().ok()?)
         })
     }
 

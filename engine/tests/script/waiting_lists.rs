@@ -18,7 +18,7 @@ pub(crate) fn parse_command(verb: &str, words: &mut Tokenizer<'_>) -> Option<Wai
         "mode" => parse_set_mode(words),
         "change-queue" => {
             let (group, mut patch) = (words.parse("a group"), QueuePatch::default());
-            while let Some(word) = words.next() {
+            while let Some(word) = words.next_word() {
                 parse_queue_setting(word, words, &mut patch);
             }
             WaitingListCommand::ChangeQueue(group, patch)
@@ -26,7 +26,7 @@ pub(crate) fn parse_command(verb: &str, words: &mut Tokenizer<'_>) -> Option<Wai
         "admit" => WaitingListCommand::Admit {
             group: words.parse("a group"),
             buyers: words.parse_with("buyers like alice,bob or 50*b", parse_buyers),
-            expires_at: (words.next() == Some("expires")).then(|| words.parse_time()),
+            expires_at: (words.next_word() == Some("expires")).then(|| words.parse_time()),
         },
         "clear-waitlist" => WaitingListCommand::ClearWaitlist(words.parse("a product")),
         "join" => WaitingListCommand::Join(words.parse("a buyer"), parse_join_request(words)),
@@ -39,17 +39,17 @@ pub(crate) fn parse_command(verb: &str, words: &mut Tokenizer<'_>) -> Option<Wai
             entries: words.parse_with("entry numbers like 2,0,1", |word| {
                 word.split(',').map(|number| number.parse().ok()).collect()
             }),
-            start: if words.next() == Some("after") { words.parse("a number") } else { 0 },
+            start: if words.next_word() == Some("after") { words.parse("a number") } else { 0 },
         },
         _ => return None,
     })
 }
 
 fn parse_set_mode(words: &mut Tokenizer<'_>) -> WaitingListCommand {
-    let (group, kind) = (words.parse("a group"), words.next());
+    let (group, kind) = (words.parse("a group"), words.next_word());
     let (mut patch, mut force) = (QueuePatch::default(), false);
     let (mut opens_at, mut closes_at, mut due_at, mut offer_duration) = (None, UnixMillis(0), None, None);
-    while let Some(word) = words.next() {
+    while let Some(word) = words.next_word() {
         match word {
             "force" => force = true,
             "opens" => opens_at = Some(words.parse_time()),
@@ -106,9 +106,9 @@ fn parse_buyers(word: &str) -> Option<Vec<BuyerId>> {
 }
 
 fn parse_join_request(words: &mut Tokenizer<'_>) -> JoinRequest {
-    let (kind, name) = (words.next(), words.parse::<String>("a group or product"));
+    let (kind, name) = (words.next_word(), words.parse::<String>("a group or product"));
     let (mut quantity, mut ticket) = (1, [0; 32]);
-    while let Some(word) = words.next() {
+    while let Some(word) = words.next_word() {
         match word {
             "quantity" => quantity = words.parse("units"),
             "ticket" => ticket = [words.parse("a number"); 32],
@@ -125,7 +125,7 @@ fn parse_join_request(words: &mut Tokenizer<'_>) -> JoinRequest {
 }
 
 fn parse_list_name(words: &mut Tokenizer<'_>) -> WaitingListName {
-    match words.next() {
+    match words.next_word() {
         Some("queue") => WaitingListName::Queue(words.parse("a group")),
         Some("waitlist") => WaitingListName::Waitlist(words.parse("a product")),
         Some("draw") => WaitingListName::Draw(words.parse("a group")),

@@ -40,25 +40,26 @@ struct FanOutProgress {
     stream_count: u64,
     /// The highest number of reserved units (the JSON field `held`) that any stream has received.
     held_units_max: Cell<u64>,
-    receiver_count: Cell<u64>,
+    up_to_date_stream_count: Cell<u64>,
 }
 
 impl FanOutProgress {
-    fn record(&self, held: u64) {
-        if held > self.held_units_max.get() {
-            self.held_units_max.set(held);
-            self.receiver_count.set(0);
+    fn record(&self, held_units: u64) {
+        if held_units > self.held_units_max.get() {
+            self.held_units_max.set(held_units);
+            self.up_to_date_stream_count.set(0);
         }
-        self.receiver_count.set(self.receiver_count.get() + u64::from(held == self.held_units_max.get()));
-        if held > 0 && self.receiver_count.get() == self.stream_count {
+        self.up_to_date_stream_count
+            .set(self.up_to_date_stream_count.get() + u64::from(held_units == self.held_units_max.get()));
+        if held_units > 0 && self.up_to_date_stream_count.get() == self.stream_count {
             println!("{}", now_ms());
         }
     }
 }
 
-async fn open_stream(address: SocketAddr, number: u64) -> TcpStream {
+async fn open_stream(address: SocketAddr, stream_index: u64) -> TcpStream {
     let socket = TcpSocket::new_v4().unwrap();
-    let source = 1 + u8::try_from(number / CONNECTIONS_PER_ADDRESS).unwrap();
+    let source = 1 + u8::try_from(stream_index / CONNECTIONS_PER_ADDRESS).unwrap();
     socket.bind(SocketAddr::from(([127, 0, 0, source], 0))).unwrap();
     let mut stream = socket.connect(address).await.unwrap();
     let request =

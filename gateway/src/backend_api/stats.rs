@@ -95,16 +95,18 @@ pub struct GroupTotals {
 
 impl SaleTotals {
     /// Adds the counts of a product group's queue, draw and waitlists to these totals.
-    pub fn add_waiting_lists(&mut self, access: &WaitingListsView) {
-        self.waitlisted += access.waitlisted_count;
-        if let Some(queue) = &access.queue {
+    pub fn add_waiting_lists(&mut self, waiting_lists: &WaitingListsView) {
+        self.waitlisted += waiting_lists.waitlisted_count;
+        if let Some(queue) = &waiting_lists.queue {
             let sum = self.queue.get_or_insert_default();
             sum.waiting += u64::from(queue.waiting_count);
             sum.active += u64::from(queue.active_count);
             sum.admitted_total += queue.admitted_total;
             sum.no_show_total += queue.no_show_total;
         }
-        if let Some(draw) = access.draw.as_ref().filter(|draw| draw.progress.phase != DrawPhase::Purged) {
+        if let Some(draw) =
+            waiting_lists.draw.as_ref().filter(|draw| draw.progress.phase != DrawPhase::Purged)
+        {
             let sum = self.draw.get_or_insert_default();
             sum.entries += u64::from(draw.entry_count);
             sum.winners += u64::from(draw.progress.winner_count);

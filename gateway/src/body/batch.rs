@@ -13,10 +13,10 @@ use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
-use super::bytes::payload_too_large;
-use super::fields::{METADATA, MetadataInput, QUANTITY, integer};
 use super::json_body::{FieldSpec, JsonBody, parse_str};
+use super::reader::payload_too_large;
 use super::reservation::{REFERENCE, ReservationBody, ReservationFields};
+use super::shared_fields::{METADATA_FIELD, MetadataInput, QUANTITY_FIELD, deserialize_integer};
 use crate::idempotency::IdempotencyKey;
 use crate::identity::parse_buyer_id_field;
 use crate::problem::Problem;
@@ -85,7 +85,7 @@ struct AttemptBody<'a> {
     #[serde(borrow)]
     idempotency_key: Option<StringOrInteger<'a>>,
     #[schema(minimum = 1, maximum = 1_000_000)]
-    #[serde(deserialize_with = "integer")]
+    #[serde(deserialize_with = "deserialize_integer")]
     quantity: u32,
     #[schema(schema_with = schemas::reference_or_null)]
     reference: Option<String>,
@@ -156,10 +156,10 @@ impl JsonBody for AttemptBody<'_> {
     const FIELDS: &'static [FieldSpec] = &[
         ("product_id", ProductId::EXPECTED),
         ("buyer_id", BuyerId::EXPECTED),
-        ("idempotency_key", IdempotencyKey::EXPECTED),
-        QUANTITY,
+        ("idempotency_key", IdempotencyKey::EXPECTED_FORMAT),
+        QUANTITY_FIELD,
         REFERENCE,
-        METADATA,
+        METADATA_FIELD,
         ("challenge_solution", "a solved challenge, or null"),
     ];
 }

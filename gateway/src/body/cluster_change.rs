@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::fields::{integer, integer_or_null};
 use super::json_body::{FieldSpec, JsonBody, JsonObject};
-use super::replacement::is_host_and_port;
+use super::node_replacement::is_host_and_port;
+use super::shared_fields::{deserialize_integer, deserialize_integer_or_null};
 use crate::backend_api::{ClusterChange, ClusterChangeType, NewNode};
 use crate::problem::Problem;
 use crate::schemas;
@@ -25,11 +25,11 @@ pub(crate) struct ClusterChangeBody {
     nodes: Option<Vec<JsonObject<NewNodeInput>>>,
     /// The ID of the node to remove. Required for `remove_node`.
     #[schema(minimum = 1, maximum = 4_294_967_295_u64)]
-    #[serde(default, deserialize_with = "integer_or_null")]
+    #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     node: Option<u32>,
     /// The new number of replicas per shard: 1, 3, 5 or 7. Optional for `add_nodes` and `rebalance`.
     #[schema(minimum = 1, maximum = 7)]
-    #[serde(default, deserialize_with = "integer_or_null")]
+    #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     replicas: Option<u16>,
     /// Whether to only check the change and return the replica moves that it would make.
     dry_run: Option<bool>,
@@ -42,7 +42,7 @@ pub(crate) struct ClusterChangeBody {
 struct NewNodeInput {
     /// An ID that the cluster has never used.
     #[schema(minimum = 1, maximum = 4_294_967_295_u64)]
-    #[serde(deserialize_with = "integer")]
+    #[serde(deserialize_with = "deserialize_integer")]
     id: u32,
     #[schema(schema_with = schemas::host_and_port)]
     peer: String,

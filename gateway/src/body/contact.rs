@@ -4,9 +4,9 @@ use engine::{EmailAddress, MetadataPatch};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::fields::validate_metadata;
 use super::json_body::{FieldSpec, JsonBody};
 use super::payment_details::is_email_address;
+use super::shared_fields::validate_metadata;
 use crate::problem::Problem;
 use crate::sale_page::ContactDetails;
 use crate::schemas;

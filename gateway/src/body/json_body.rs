@@ -9,7 +9,7 @@ use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::error::Category;
 
-use super::bytes::BODY_ERROR_SUBJECT;
+use super::reader::BODY_ERROR_SUBJECT;
 use crate::problem::Problem;
 
 /// Maximum length of client input quoted in an error message.

@@ -4,8 +4,10 @@ use engine::{Currency, Money, PaymentReference, limits};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::fields::{EXPECTED_CURRENCY, QUANTITY, integer, integer_or_null};
 use super::json_body::{FieldSpec, JsonBody};
+use super::shared_fields::{
+    EXPECTED_CURRENCY, QUANTITY_FIELD, deserialize_integer, deserialize_integer_or_null,
+};
 use crate::problem::Problem;
 use crate::schemas;
 
@@ -16,7 +18,7 @@ use crate::schemas;
 pub(crate) struct ConfirmationBody {
     #[schema(schema_with = schemas::payment_reference)]
     payment_reference: String,
-    #[serde(deserialize_with = "integer")]
+    #[serde(deserialize_with = "deserialize_integer")]
     amount: u64,
     #[schema(schema_with = schemas::currency_input)]
     currency: String,
@@ -45,7 +47,7 @@ impl ConfirmationBody {
 #[serde(deny_unknown_fields)]
 pub(crate) struct RefundBody {
     #[schema(minimum = 1)]
-    #[serde(default, deserialize_with = "integer_or_null")]
+    #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     amount: Option<u64>,
     #[serde(default)]
     restock: bool,
@@ -75,12 +77,12 @@ impl RefundBody {
 #[serde(deny_unknown_fields)]
 pub(crate) struct ReturnBody {
     #[schema(minimum = 1, maximum = 1_000_000)]
-    #[serde(deserialize_with = "integer")]
+    #[serde(deserialize_with = "deserialize_integer")]
     quantity: u32,
 }
 
 impl JsonBody for ReturnBody {
-    const FIELDS: &'static [FieldSpec] = &[QUANTITY];
+    const FIELDS: &'static [FieldSpec] = &[QUANTITY_FIELD];
 }
 
 impl ReturnBody {

@@ -6,32 +6,32 @@ use engine::{AccountName, EmailAddress, PaymentMethod, ReturnUrl};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::fields::integer_or_null;
 use super::json_body::{FieldSpec, JsonBody};
+use super::shared_fields::deserialize_integer_or_null;
 use crate::problem::Problem;
 use crate::schemas;
 
-pub(super) const PAYMENT_METHOD: FieldSpec = (
+pub(super) const PAYMENT_METHOD_FIELD: FieldSpec = (
     "payment_method",
     "the payment provider's ID of the card (1 to 255 visible ASCII characters), or null with \
      `confirmation_token`",
 );
-pub(super) const CONFIRMATION_TOKEN: FieldSpec =
+pub(super) const CONFIRMATION_TOKEN_FIELD: FieldSpec =
     ("confirmation_token", "the ID of a confirmation token from Stripe.js, or null with `payment_method`");
-pub(super) const RETURN_URL: FieldSpec = (
+pub(super) const RETURN_URL_FIELD: FieldSpec = (
     "return_url",
     "an http or https URL with a host, or an app's URL like \"myshop://paid\", of at most 2048 visible ASCII \
      characters, or null",
 );
-pub(super) const RECEIPT_EMAIL: FieldSpec =
+pub(super) const RECEIPT_EMAIL_FIELD: FieldSpec =
     ("receipt_email", "an email address of at most 254 characters, or null");
-pub(super) const EXPECTED_AMOUNT: FieldSpec = (
+pub(super) const EXPECTED_AMOUNT_FIELD: FieldSpec = (
     "expected_amount",
     "the total that the buyer agreed to, as an integer in the smallest currency unit, or null",
 );
-pub(super) const CUSTOMER: FieldSpec =
+pub(super) const CUSTOMER_FIELD: FieldSpec =
     ("customer", "the payment provider's ID of the customer that owns a saved card, or null");
-pub(super) const ACCOUNT: FieldSpec =
+pub(super) const ACCOUNT_FIELD: FieldSpec =
     ("account", "the name of the configured provider account that owns `customer`, or null for the buyer's");
 
 /// Schemes that are not accepted as links to a merchant's app. Most run code or read local data in the
@@ -62,7 +62,7 @@ pub(crate) struct PaymentDetailsBody {
     pub(super) return_url: Option<String>,
     #[schema(schema_with = schemas::email_or_null)]
     pub(super) receipt_email: Option<String>,
-    #[serde(default, deserialize_with = "integer_or_null")]
+    #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     pub(super) expected_amount: Option<u64>,
     #[schema(schema_with = schemas::provider_id_or_null)]
     pub(super) customer: Option<String>,
@@ -70,14 +70,24 @@ pub(crate) struct PaymentDetailsBody {
 }
 
 impl JsonBody for PaymentDetailsBody {
-    const FIELDS: &'static [FieldSpec] =
-        &[PAYMENT_METHOD, CONFIRMATION_TOKEN, RETURN_URL, RECEIPT_EMAIL, EXPECTED_AMOUNT, CUSTOMER, ACCOUNT];
+    const FIELDS: &'static [FieldSpec] = &[
+        PAYMENT_METHOD_FIELD,
+        CONFIRMATION_TOKEN_FIELD,
+        RETURN_URL_FIELD,
+        RECEIPT_EMAIL_FIELD,
+        EXPECTED_AMOUNT_FIELD,
+        CUSTOMER_FIELD,
+        ACCOUNT_FIELD,
+    ];
 }
 
 impl PaymentDetailsBody {
     pub(crate) fn validate(self) -> Result<PaymentDetails, Problem> {
         self.validate_optional()?.ok_or_else(|| {
-            Problem::invalid_request(format!("`payment_method` is missing; it must be {}", PAYMENT_METHOD.1))
+            Problem::invalid_request(format!(
+                "`payment_method` is missing; it must be {}",
+                PAYMENT_METHOD_FIELD.1
+            ))
         })
     }
 

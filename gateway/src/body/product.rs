@@ -11,12 +11,12 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use utoipa::ToSchema;
 
-use super::fields::{
-    EXPECTED_CURRENCY, EXPECTED_SINGLE_LINE, METADATA, MetadataInput, deserialize_some,
-    deserialize_some_integer, integer, integer_or_null, validate_metadata,
-};
 use super::json_body::{FieldSpec, JsonBody, JsonObject};
 use super::payment_details::is_http_url;
+use super::shared_fields::{
+    EXPECTED_CURRENCY, EXPECTED_SINGLE_LINE, METADATA_FIELD, MetadataInput, deserialize_integer,
+    deserialize_integer_or_null, deserialize_some, deserialize_some_integer, validate_metadata,
+};
 use crate::api_enum::ApiEnum;
 use crate::problem::Problem;
 use crate::{schemas, time};
@@ -39,16 +39,16 @@ pub(crate) struct ProductBody {
     #[schema(value_type = PriceInput)]
     price: JsonObject<PriceInput>,
     #[schema(maximum = 1_000_000_000)]
-    #[serde(deserialize_with = "integer")]
+    #[serde(deserialize_with = "deserialize_integer")]
     stock: u64,
     #[schema(minimum = 1, maximum = 4_294_967_295_u64, format = Int64)]
-    #[serde(default, deserialize_with = "integer_or_null")]
+    #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     max_per_buyer: Option<u32>,
     #[schema(minimum = 1, maximum = 4_294_967_295_u64, format = Int64)]
-    #[serde(default, deserialize_with = "integer_or_null")]
+    #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     max_per_buyer_in_group: Option<u32>,
     #[schema(minimum = 1, maximum = 1_209_600)]
-    #[serde(default, deserialize_with = "integer_or_null")]
+    #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     hold_seconds: Option<u64>,
     #[schema(schema_with = schemas::opens_at)]
     opens_at: Option<String>,
@@ -59,7 +59,7 @@ pub(crate) struct ProductBody {
     /// The number of shards that share the stock, at most the cluster's number of shards. It cannot be
     /// changed.
     #[schema(minimum = 1, maximum = 64)]
-    #[serde(default, deserialize_with = "integer_or_null")]
+    #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     lanes: Option<u64>,
     #[schema(schema_with = schemas::sku_or_null)]
     #[serde(default, deserialize_with = "deserialize_some")]
@@ -154,7 +154,7 @@ impl ValidatedProduct {
 #[serde(deny_unknown_fields)]
 pub(super) struct PriceInput {
     #[schema(maximum = 5_000_000_000_u64)]
-    #[serde(deserialize_with = "integer")]
+    #[serde(deserialize_with = "deserialize_integer")]
     amount: u64,
     #[schema(schema_with = schemas::currency_input)]
     currency: String,
@@ -183,7 +183,7 @@ impl JsonBody for ProductBody {
         ("sku", Sku::EXPECTED),
         ("description", LongText::EXPECTED),
         ("image_url", ImageUrl::EXPECTED),
-        METADATA,
+        METADATA_FIELD,
         ("paused", "true to pause the sale or false to resume it"),
         ("buyer_can_edit", "true to let buyers change their own reservations, or false"),
         ("require_charges", "true to refuse payment until a reservation's `charges` are set, or false"),
@@ -209,7 +209,7 @@ impl ProductBody {
     }
 
     pub(crate) fn validate(self) -> Result<ValidatedProduct, Problem> {
-        self.check_read_only()?;
+        self.reject_read_only_fields()?;
         let image_url = parse_clearable::<ImageUrl>("image_url", &self.image_url)?;
         Self::check_field("image_url", image_url.iter().flatten().all(is_image_url))?;
         let terms = self.validate_terms()?;
@@ -234,7 +234,7 @@ impl ProductBody {
 
     /// Rejects read-only fields in a body without `id`. Such a body was not copied from a response, so the
     /// client expects every field to take effect.
-    fn check_read_only(&self) -> Result<(), Problem> {
+    fn reject_read_only_fields(&self) -> Result<(), Problem> {
         let fields = [
             ("status", self.status),
             ("current_stock", self.current_stock),
@@ -329,7 +329,7 @@ fn parse_sale_window(
 }
 
 fn parse_time(name: &str, text: Option<&str>) -> Result<Option<UnixMillis>, Problem> {
-    let parse = |text| time::parse(text).ok_or_else(|| ProductBody::invalid_field(name));
+    let parse = |text| time::parse_rfc3339(text).ok_or_else(|| ProductBody::invalid_field(name));
     text.map(parse).transpose()
 }
 

@@ -34,7 +34,8 @@ impl ReplayBody {
             "oldest" => Ok(ReplayFrom::Oldest),
             "now" => Ok(ReplayFrom::Now),
             text => {
-                let time = time::parse(text).filter(|time| time.0 <= now.0.saturating_add(CLOCK_SKEW_MS));
+                let time =
+                    time::parse_rfc3339(text).filter(|time| time.0 <= now.0.saturating_add(CLOCK_SKEW_MS));
                 time.map(ReplayFrom::Time).ok_or_else(|| Self::invalid_field("from"))
             }
         }

@@ -4,9 +4,12 @@ use engine::{Metadata, ShopReference, limits};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::fields::{METADATA, MetadataInput, QUANTITY, integer, integer_or_null, validate_metadata};
 use super::json_body::{FieldSpec, JsonBody};
 use super::payment_details::{self, PaymentDetails, PaymentDetailsBody};
+use super::shared_fields::{
+    METADATA_FIELD, MetadataInput, QUANTITY_FIELD, deserialize_integer, deserialize_integer_or_null,
+    validate_metadata,
+};
 use crate::problem::Problem;
 use crate::schemas;
 
@@ -26,7 +29,7 @@ pub(crate) struct ReservationFields {
 #[serde(deny_unknown_fields)]
 pub(crate) struct ReservationBody {
     #[schema(minimum = 1, maximum = 1_000_000)]
-    #[serde(deserialize_with = "integer")]
+    #[serde(deserialize_with = "deserialize_integer")]
     pub(super) quantity: u32,
     #[schema(schema_with = schemas::reference_or_null)]
     pub(super) reference: Option<String>,
@@ -35,7 +38,7 @@ pub(crate) struct ReservationBody {
 }
 
 impl JsonBody for ReservationBody {
-    const FIELDS: &'static [FieldSpec] = &[QUANTITY, REFERENCE, METADATA];
+    const FIELDS: &'static [FieldSpec] = &[QUANTITY_FIELD, REFERENCE, METADATA_FIELD];
 }
 
 impl ReservationBody {
@@ -56,7 +59,7 @@ impl ReservationBody {
 #[serde(deny_unknown_fields)]
 pub(crate) struct PurchaseBody {
     #[schema(minimum = 1, maximum = 1_000_000)]
-    #[serde(deserialize_with = "integer")]
+    #[serde(deserialize_with = "deserialize_integer")]
     quantity: u32,
     #[schema(schema_with = schemas::reference_or_null)]
     reference: Option<String>,
@@ -70,7 +73,7 @@ pub(crate) struct PurchaseBody {
     return_url: Option<String>,
     #[schema(schema_with = schemas::email_or_null)]
     receipt_email: Option<String>,
-    #[serde(default, deserialize_with = "integer_or_null")]
+    #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     expected_amount: Option<u64>,
     #[schema(schema_with = schemas::provider_id_or_null)]
     customer: Option<String>,
@@ -79,16 +82,16 @@ pub(crate) struct PurchaseBody {
 
 impl JsonBody for PurchaseBody {
     const FIELDS: &'static [FieldSpec] = &[
-        QUANTITY,
+        QUANTITY_FIELD,
         REFERENCE,
-        METADATA,
-        payment_details::PAYMENT_METHOD,
-        payment_details::CONFIRMATION_TOKEN,
-        payment_details::RETURN_URL,
-        payment_details::RECEIPT_EMAIL,
-        payment_details::EXPECTED_AMOUNT,
-        payment_details::CUSTOMER,
-        payment_details::ACCOUNT,
+        METADATA_FIELD,
+        payment_details::PAYMENT_METHOD_FIELD,
+        payment_details::CONFIRMATION_TOKEN_FIELD,
+        payment_details::RETURN_URL_FIELD,
+        payment_details::RECEIPT_EMAIL_FIELD,
+        payment_details::EXPECTED_AMOUNT_FIELD,
+        payment_details::CUSTOMER_FIELD,
+        payment_details::ACCOUNT_FIELD,
     ];
 }
 
@@ -98,7 +101,7 @@ impl PurchaseBody {
         // `flatten` does not reject unknown fields.
         let reservation =
             ReservationBody { quantity: self.quantity, reference: self.reference, metadata: self.metadata };
-        let card = PaymentDetailsBody {
+        let payment = PaymentDetailsBody {
             payment_method: self.payment_method,
             confirmation_token: self.confirmation_token,
             return_url: self.return_url,
@@ -107,6 +110,6 @@ impl PurchaseBody {
             customer: self.customer,
             account: self.account,
         };
-        Ok((reservation.validate()?, card.validate_optional()?))
+        Ok((reservation.validate()?, payment.validate_optional()?))
     }
 }

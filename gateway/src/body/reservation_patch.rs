@@ -4,10 +4,11 @@ use engine::{ChargeKind, ChargeLine, EditReservation, MetadataPatch, limits};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::fields::{
-    METADATA, MetadataInput, QUANTITY, deserialize_some, integer, integer_or_null, validate_metadata,
-};
 use super::json_body::{FieldSpec, JsonBody, JsonObject};
+use super::shared_fields::{
+    METADATA_FIELD, MetadataInput, QUANTITY_FIELD, deserialize_integer, deserialize_integer_or_null,
+    deserialize_some, validate_metadata,
+};
 use crate::api_enum::ApiEnum;
 use crate::problem::Problem;
 use crate::{schemas, time};
@@ -17,7 +18,7 @@ use crate::{schemas, time};
 #[serde(deny_unknown_fields)]
 pub(crate) struct ReservationPatch {
     #[schema(minimum = 1, maximum = 1_000_000)]
-    #[serde(default, deserialize_with = "integer_or_null")]
+    #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     quantity: Option<u32>,
     #[schema(schema_with = schemas::metadata_input)]
     #[serde(default, deserialize_with = "deserialize_some")]
@@ -41,14 +42,14 @@ struct ChargeInput {
     #[serde(rename = "type")]
     kind: String,
     /// The amount in the smallest currency unit. Negative for a discount.
-    #[serde(deserialize_with = "integer")]
+    #[serde(deserialize_with = "deserialize_integer")]
     amount: i64,
 }
 
 impl JsonBody for ReservationPatch {
     const FIELDS: &'static [FieldSpec] = &[
-        QUANTITY,
-        METADATA,
+        QUANTITY_FIELD,
+        METADATA_FIELD,
         ("expires_at", "an RFC 3339 time with `Z` or an offset, like \"2026-11-27T18:00:00+01:00\""),
         ("charges", "a list of up to 20 objects with `type` and `amount`, or null to unset them"),
         ("charges.type", "one of \"shipping\", \"tax\", \"fee\", \"discount\""),
@@ -69,7 +70,8 @@ impl ReservationPatch {
             "quantity",
             quantity.is_none_or(|quantity| (1..=limits::QUANTITY_MAX).contains(&quantity)),
         )?;
-        let parse_time = |text: String| time::parse(&text).ok_or_else(|| Self::invalid_field("expires_at"));
+        let parse_time =
+            |text: String| time::parse_rfc3339(&text).ok_or_else(|| Self::invalid_field("expires_at"));
         let edit = EditReservation {
             quantity,
             metadata: metadata.map(validate_metadata_patch).transpose()?,
@@ -94,7 +96,7 @@ fn validate_metadata_patch(input: Option<MetadataInput>) -> Result<MetadataPatch
 }
 
 fn validate_charges(inputs: &[JsonObject<ChargeInput>]) -> Result<Vec<ChargeLine>, Problem> {
-    ReservationPatch::check_field("charges", inputs.len() <= limits::CHARGES_MAX)?;
+    ReservationPatch::check_field("charges", inputs.len() <= limits::EXTRA_CHARGES_MAX)?;
     let validate = |(index, JsonObject(charge)): (usize, &JsonObject<ChargeInput>)| {
         let invalid = |field| ReservationPatch::invalid_field(&format!("charges[{index}].{field}"));
         let kind = ChargeKind::from_api_name(&charge.kind).ok_or_else(|| invalid("type"))?;

@@ -9,8 +9,8 @@ use engine::{BuyerId, DurationMillis, OperatorMessage, UnixMillis};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::fields::{deserialize_some, deserialize_some_integer, integer_or_null};
 use super::json_body::{FieldSpec, JsonBody};
+use super::shared_fields::{deserialize_integer_or_null, deserialize_some, deserialize_some_integer};
 use crate::api_enum::ApiEnum;
 use crate::backend_api::WaitingListBackend;
 use crate::problem::Problem;
@@ -24,15 +24,15 @@ const DRAW_DELAY_SECONDS_DEFAULT: u64 = 300;
 const PUBLIC_DRAW_DELAY_SECONDS_MIN: u64 = 60;
 pub(crate) const DRAW_DELAY_SECONDS_MAX: u64 = 7 * 86_400;
 
-const MAX_ACTIVE: FieldSpec = ("max_active", "an integer from 1 to 2000000");
-const ADMIT_PER_MINUTE: FieldSpec =
+const MAX_ACTIVE_FIELD: FieldSpec = ("max_active", "an integer from 1 to 2000000");
+const ADMIT_PER_MINUTE_FIELD: FieldSpec =
     ("admit_per_minute", "an integer from 1 to 4294967295, or null for no limit");
-const ADMISSION_SECONDS: FieldSpec =
+const ADMISSION_SECONDS_FIELD: FieldSpec =
     ("admission_seconds", "an integer from 1 to 86400, or null for the default of 300");
-const MAX_WAITING: FieldSpec =
+const MAX_WAITING_FIELD: FieldSpec =
     ("max_waiting", "an integer from 1 to 2000000, or null for the default of 2000000");
-const PAUSED: FieldSpec = ("paused", "true to stop admissions, or false");
-const MESSAGE: FieldSpec = (
+const PAUSED_FIELD: FieldSpec = ("paused", "true to stop admissions, or false");
+const MESSAGE_FIELD: FieldSpec = (
     "message",
     "up to 1000 characters of text without control characters other than line breaks and tabs, or null",
 );
@@ -47,16 +47,16 @@ pub(crate) struct SaleModeBody {
     mode: String,
     force: Option<bool>,
     #[schema(minimum = 1, maximum = 2_000_000)]
-    #[serde(default, deserialize_with = "integer_or_null")]
+    #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     max_active: Option<u32>,
     #[schema(minimum = 1, maximum = 4_294_967_295_u64, format = Int64)]
-    #[serde(default, deserialize_with = "integer_or_null")]
+    #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     admit_per_minute: Option<u32>,
     #[schema(minimum = 1, maximum = 86_400)]
-    #[serde(default, deserialize_with = "integer_or_null")]
+    #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     admission_seconds: Option<u64>,
     #[schema(minimum = 1, maximum = 2_000_000)]
-    #[serde(default, deserialize_with = "integer_or_null")]
+    #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     max_waiting: Option<u32>,
     paused: Option<bool>,
     #[schema(schema_with = schemas::opens_at)]
@@ -66,10 +66,10 @@ pub(crate) struct SaleModeBody {
     #[schema(schema_with = schemas::closes_at)]
     closes_at: Option<String>,
     #[schema(minimum = 1, maximum = 604_800)]
-    #[serde(default, deserialize_with = "integer_or_null")]
+    #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     draw_delay_seconds: Option<u64>,
     #[schema(minimum = 1, maximum = 1_209_600)]
-    #[serde(default, deserialize_with = "integer_or_null")]
+    #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     offer_seconds: Option<u64>,
 }
 
@@ -77,13 +77,13 @@ impl JsonBody for SaleModeBody {
     const FIELDS: &'static [FieldSpec] = &[
         ("mode", "one of \"open\", \"queue\", \"draw\""),
         ("force", "true to discard waiting buyers if the change requires it, or false"),
-        MAX_ACTIVE,
-        ADMIT_PER_MINUTE,
-        ADMISSION_SECONDS,
-        MAX_WAITING,
-        PAUSED,
+        MAX_ACTIVE_FIELD,
+        ADMIT_PER_MINUTE_FIELD,
+        ADMISSION_SECONDS_FIELD,
+        MAX_WAITING_FIELD,
+        PAUSED_FIELD,
         ("opens_at", "an RFC 3339 time with `Z` or an offset, or null to open immediately"),
-        MESSAGE,
+        MESSAGE_FIELD,
         ("closes_at", "an RFC 3339 time with `Z` or an offset, in the future and after `opens_at`"),
         (
             "draw_delay_seconds",
@@ -118,7 +118,7 @@ impl SaleModeBody {
                 let closes_at = parse_time::<Self>("closes_at", self.closes_at.as_deref())?
                     .filter(|&closes_at| opens_at < Some(closes_at))
                     .ok_or_else(|| Self::invalid_field("closes_at"))?;
-                let offer = self
+                let offer_duration = self
                     .offer_seconds
                     .map(|secs| validate_duration("offer_seconds", secs, EXTERNAL_HOLD_DURATION_MAX));
                 let beacon = self.beacon_round(waiting_lists, closes_at)?;
@@ -126,7 +126,7 @@ impl SaleModeBody {
                     opens_at,
                     closes_at,
                     beacon,
-                    offer_duration: offer.transpose()?,
+                    offer_duration: offer_duration.transpose()?,
                     message,
                 })
             }
@@ -195,8 +195,14 @@ pub(crate) struct QueuePatchBody {
 }
 
 impl JsonBody for QueuePatchBody {
-    const FIELDS: &'static [FieldSpec] =
-        &[MAX_ACTIVE, ADMIT_PER_MINUTE, ADMISSION_SECONDS, MAX_WAITING, PAUSED, MESSAGE];
+    const FIELDS: &'static [FieldSpec] = &[
+        MAX_ACTIVE_FIELD,
+        ADMIT_PER_MINUTE_FIELD,
+        ADMISSION_SECONDS_FIELD,
+        MAX_WAITING_FIELD,
+        PAUSED_FIELD,
+        MESSAGE_FIELD,
+    ];
 }
 
 impl QueuePatchBody {
@@ -277,5 +283,5 @@ fn parse_message(text: Option<&str>) -> Result<Option<OperatorMessage>, Problem>
 }
 
 fn parse_time<F: JsonBody>(name: &str, text: Option<&str>) -> Result<Option<UnixMillis>, Problem> {
-    text.map(|text| time::parse(text).ok_or_else(|| F::invalid_field(name))).transpose()
+    text.map(|text| time::parse_rfc3339(text).ok_or_else(|| F::invalid_field(name))).transpose()
 }

@@ -16,7 +16,7 @@ use crate::limits::Rate;
 use crate::metrics::Metrics;
 use crate::problem::{ClientChallenge, ErrorCode, Problem, ProblemExtension};
 
-const CHALLENGE_SOLUTION: HeaderName = HeaderName::from_static("challenge-solution");
+const CHALLENGE_SOLUTION_HEADER: HeaderName = HeaderName::from_static("challenge-solution");
 const SOLUTION_FORMAT: &str = "a solved challenge";
 const PROOF_OF_WORK_HINT: &str =
     "solve `challenge` and resend the request with the solution in the `Challenge-Solution` header";
@@ -33,7 +33,7 @@ pub(crate) trait SolutionSource: Sync {
 
 impl SolutionSource for HeaderMap {
     fn solution(&self) -> Result<Option<&[u8]>, Problem> {
-        Ok(single_header_value(self, &CHALLENGE_SOLUTION, SOLUTION_FORMAT)?.map(HeaderValue::as_bytes))
+        Ok(single_header_value(self, &CHALLENGE_SOLUTION_HEADER, SOLUTION_FORMAT)?.map(HeaderValue::as_bytes))
     }
 }
 
@@ -96,7 +96,7 @@ impl ChallengeEnforcer {
     }
 
     pub(crate) fn has_solution(headers: &HeaderMap) -> bool {
-        headers.contains_key(CHALLENGE_SOLUTION)
+        headers.contains_key(CHALLENGE_SOLUTION_HEADER)
     }
 
     async fn enforce_if<S: Inventory>(

@@ -16,7 +16,7 @@ use crate::time;
 const CHALLENGE_TTL_SECS: i64 = 600;
 /// The client hashes candidates with this algorithm until a hash starts with `TARGET_HASH_PREFIX`. Solving
 /// takes 256 candidates on average; verifying takes one.
-const ALGORITHM: &str = "SHA-256";
+const HASH_ALGORITHM: &str = "SHA-256";
 const TARGET_HASH_PREFIX: &str = "00";
 /// Hash iterations per candidate at difficulty 0, which makes 51,200 hashes per solution on average.
 const BASE_HASH_ITERATIONS: u32 = 200;
@@ -47,7 +47,7 @@ impl ProofOfWork {
     /// Creates a challenge. Each `difficulty` step doubles the work.
     pub(crate) fn new_challenge(&self, scope: ChallengeScope<'_>, difficulty: u32) -> Challenge {
         let challenge = create_challenge(CreateChallengeOptions {
-            algorithm: ALGORITHM.to_owned(),
+            algorithm: HASH_ALGORITHM.to_owned(),
             cost: BASE_HASH_ITERATIONS << difficulty,
             data: Some(signed_data(scope)),
             expires_at: Some(now_secs() + CHALLENGE_TTL_SECS),
@@ -120,7 +120,12 @@ mod tests {
         }
 
         fn scope(&self) -> ChallengeScope<'_> {
-            ChallengeScope { route: "reservations", buyer: &self.0, product: &self.1, key: &self.2 }
+            ChallengeScope {
+                route: "reservations",
+                buyer: &self.0,
+                product: &self.1,
+                idempotency_key: &self.2,
+            }
         }
     }
 

@@ -15,7 +15,7 @@ pub(crate) struct ChallengeScope<'a> {
     pub(crate) buyer: &'a BuyerId,
     /// The product's id or, for a request to join a queue, the id of the queue's product group.
     pub(crate) product: &'a ProductId,
-    pub(crate) key: &'a IdempotencyKey,
+    pub(crate) idempotency_key: &'a IdempotencyKey,
 }
 
 impl ChallengeScope<'_> {
@@ -26,7 +26,7 @@ impl ChallengeScope<'_> {
 
     /// Returns an id for the combination of this scope and a CAPTCHA token.
     pub(super) fn id_with_token(self, token: &[u8]) -> Uuid {
-        let parts: [&str; 4] = [self.route, self.buyer, self.product, self.key.as_str()];
+        let parts: [&str; 4] = [self.route, self.buyer, self.product, self.idempotency_key.as_str()];
         // No part can contain a newline, so the encoding is unambiguous.
         let digest =
             parts.iter().fold(Sha256::new(), |digest, part| digest.chain_update(part).chain_update("\n"));

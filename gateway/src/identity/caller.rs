@@ -89,7 +89,7 @@ impl Authenticator {
 
     /// Authorizes a read. A buyer sees only their own records; an API token without `Buyer-Id` sees all
     /// records.
-    pub(crate) fn authorize_reader(&self, headers: &HeaderMap) -> Result<ReadPermission, Problem> {
+    pub(crate) fn authorize_read(&self, headers: &HeaderMap) -> Result<ReadPermission, Problem> {
         let Caller { role, buyer } = self.authenticate(headers)?;
         if buyer.as_ref().is_some_and(BuyerId::is_erased) {
             // Erasing a buyer's data replaces their id with one shared placeholder. Viewers and admins may

@@ -121,22 +121,22 @@ mod tests {
 
     #[derive(Debug)]
     struct SimulationStats {
-        served: usize,
-        rejected: usize,
+        served_count: usize,
+        rejected_count: usize,
     }
 
-    /// Simulates `secs` seconds in which `buyers` arrive during the first second and honor `Retry-After`.
+    /// Simulates `secs` seconds in which `buyer_count` arrive during the first second and honor `Retry-After`.
     /// With `is_closed_loop`, a served buyer immediately sends another request.
     fn simulate(
         backoff: &AdaptiveBackoff,
-        buyers: usize,
+        buyer_count: usize,
         is_closed_loop: bool,
         secs: usize,
     ) -> SimulationStats {
         let mut arrivals = vec![0; (secs + 3 * DELAY_SECS_MAX) * 1_000];
-        (0..buyers).for_each(|buyer| arrivals[buyer * 1_000 / buyers] += 1);
+        (0..buyer_count).for_each(|buyer| arrivals[buyer * 1_000 / buyer_count] += 1);
         let (mut stats, mut in_flight, mut rejection_backlog) =
-            (SimulationStats { served: 0, rejected: 0 }, 0, 0_usize);
+            (SimulationStats { served_count: 0, rejected_count: 0 }, 0, 0_usize);
         for millis in 0..secs * 1_000 {
             let admitted = arrivals[millis].min(IN_FLIGHT_MAX - in_flight);
             in_flight += admitted;
@@ -144,7 +144,7 @@ mod tests {
                 let now = Duration::from_secs(3_600) + Duration::from_millis(millis as u64);
                 let delay_secs = usize::try_from(backoff.record_rejection_at(now)).expect("seconds");
                 arrivals[millis + delay_secs * 1_000] += 1;
-                stats.rejected += 1;
+                stats.rejected_count += 1;
                 rejection_backlog += 1;
             }
             let served =
@@ -152,7 +152,7 @@ mod tests {
             rejection_backlog = rejection_backlog.saturating_sub(SERVED_PER_MS * SERVE_TO_REJECT_COST_RATIO);
             (0..served).for_each(|_| backoff.record_served());
             in_flight -= served;
-            stats.served += served;
+            stats.served_count += served;
             arrivals[millis + 1] += if is_closed_loop { served } else { 0 };
         }
         stats
@@ -162,19 +162,19 @@ mod tests {
     fn retry_storm_is_fully_served() {
         for backoff in [AdaptiveBackoff::new(), AdaptiveBackoff::strict()] {
             let stats = simulate(&backoff, 150_000, false, 25);
-            assert_eq!(stats.served, 150_000, "{stats:?}");
-            assert!(stats.rejected < 4 * stats.served, "{stats:?}");
+            assert_eq!(stats.served_count, 150_000, "{stats:?}");
+            assert!(stats.rejected_count < 4 * stats.served_count, "{stats:?}");
         }
     }
 
     #[test]
     fn rejections_stay_low_under_saturation() {
         let stats = simulate(&AdaptiveBackoff::new(), 10_000, true, 60);
-        assert!(stats.served > SERVED_PER_MS * 60_000 * 9 / 10, "{stats:?}");
-        assert!(stats.rejected < stats.served / 3, "{stats:?}");
+        assert!(stats.served_count > SERVED_PER_MS * 60_000 * 9 / 10, "{stats:?}");
+        assert!(stats.rejected_count < stats.served_count / 3, "{stats:?}");
         let stats = simulate(&AdaptiveBackoff::strict(), 10_000, true, 60);
-        assert!(stats.served > SERVED_PER_MS * 60_000 * 97 / 100, "{stats:?}");
-        assert!(stats.rejected < stats.served / 12, "{stats:?}");
+        assert!(stats.served_count > SERVED_PER_MS * 60_000 * 97 / 100, "{stats:?}");
+        assert!(stats.rejected_count < stats.served_count / 12, "{stats:?}");
     }
 
     #[test]

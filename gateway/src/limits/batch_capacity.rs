@@ -42,10 +42,10 @@ impl BatchCapacity {
     /// Waits until there is room to read a body of this size. Fails with `overloaded` at `deadline`.
     pub(crate) async fn acquire_body(
         &self,
-        bytes: usize,
+        body_bytes: usize,
         deadline: Instant,
     ) -> Result<SemaphorePermit<'_>, Problem> {
-        acquire_before_deadline(&self.body_byte_permits, bytes, deadline)
+        acquire_before_deadline(&self.body_byte_permits, body_bytes, deadline)
             .await
             .ok_or_else(|| self.shed_attempts(1))
     }
@@ -62,8 +62,8 @@ impl BatchCapacity {
         permit.inspect(|_| self.backoff.record_served()).ok_or_else(|| self.shed_attempts(count))
     }
 
-    fn shed_attempts(&self, attempts: usize) -> Problem {
-        self.shed_counter.inc_by(attempts as u64);
+    fn shed_attempts(&self, attempt_count: usize) -> Problem {
+        self.shed_counter.inc_by(attempt_count as u64);
         Problem::from(SubmitError::Overloaded).with_retry_after(self.backoff.record_rejection())
     }
 }

@@ -50,17 +50,17 @@ fn print_check_timings() {
     let no_token = HeaderMap::new();
     let mut with_token = HeaderMap::new();
     with_token.insert("authorization", HeaderValue::from_static("Bearer service-token-1"));
-    for (name, clients, headers) in [
+    for (name, client_count, headers) in [
         ("1 client", 1, &no_token),
         ("1,000 clients", 1_000, &no_token),
         ("1,000,000 clients", MILLION, &no_token),
         ("a shop's token", 1, &with_token),
     ] {
         let limiter = new_limiter();
-        let longest = (0..clients).map(|client| cpu_time_of(|| admit(&limiter, client, headers))).max();
-        let single_thread = nanos_per_check(&limiter, clients, headers);
+        let longest = (0..client_count).map(|client| cpu_time_of(|| admit(&limiter, client, headers))).max();
+        let single_thread = nanos_per_check(&limiter, client_count, headers);
         let two_threads: Vec<f64> = std::thread::scope(|scope| {
-            let handles = [0, 1].map(|_| scope.spawn(|| nanos_per_check(&limiter, clients, headers)));
+            let handles = [0, 1].map(|_| scope.spawn(|| nanos_per_check(&limiter, client_count, headers)));
             handles.into_iter().map(|handle| handle.join().expect("no panic")).collect()
         });
         eprintln!(
@@ -71,17 +71,17 @@ fn print_check_timings() {
 
 /// Returns the nanoseconds per rate limit check. It uses thread CPU time to exclude other load on the
 /// machine.
-fn nanos_per_check(limiter: &Limiter, clients: u32, headers: &HeaderMap) -> f64 {
-    const CHECKS: u32 = 2_000_000;
-    // The stride is coprime to `clients`, so it visits every client, in an order that defeats prefetching.
+fn nanos_per_check(limiter: &Limiter, client_count: u32, headers: &HeaderMap) -> f64 {
+    const CHECK_COUNT: u32 = 2_000_000;
+    // The stride is coprime to `client_count`, so it visits every client, in an order that defeats prefetching.
     let mut client = 0;
     let elapsed = cpu_time_of(|| {
-        for _ in 0..CHECKS {
-            client = (client + 514_229) % clients;
+        for _ in 0..CHECK_COUNT {
+            client = (client + 514_229) % client_count;
             admit(limiter, client, headers);
         }
     });
-    elapsed.as_secs_f64() * 1e9 / f64::from(CHECKS)
+    elapsed.as_secs_f64() * 1e9 / f64::from(CHECK_COUNT)
 }
 
 fn cpu_time_of(work: impl FnOnce()) -> Duration {

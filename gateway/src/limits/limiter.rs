@@ -9,14 +9,14 @@ use ipnet::IpNet;
 use prometheus_client::metrics::counter::Counter;
 
 use super::backoff::AdaptiveBackoff;
+use super::client_concurrency::{ClientPermit, PerClientLimit, client_network};
 use super::headers::ceil_secs;
 use super::load_shedder::{LoadShedder, ShardPermit};
 use super::payment_priority::{PaymentPriority, PaymentRequestKind};
-use super::per_client::{ClientPermit, PerClientLimit, client_network};
-use super::polls::PollLimits;
+use super::poll_limits::PollLimits;
 use super::proxies::{TrustedProxies, any_network_contains};
 use super::rate::Rate;
-use super::suspicion::SuspicionTracker;
+use super::suspicion_levels::SuspicionTracker;
 use super::token_buckets::{RemainingQuota, TokenBuckets};
 use crate::backend_api::SubmitError;
 use crate::identity::{ApiTokens, Role};

@@ -156,8 +156,8 @@ mod tests {
 
     #[derive(Debug, Default)]
     struct SimulationStats {
-        served: usize,
-        shed: usize,
+        served_count: usize,
+        shed_count: usize,
         longest_wait: Duration,
     }
 
@@ -177,12 +177,12 @@ mod tests {
                     || shedder.shard_limit(SHARD).try_acquire_at(now, DELAY_TARGET, || queue_delay);
                 match (queue.len() < IN_FLIGHT_MAX).then(try_acquire).flatten() {
                     Some(permit) => queue.push_back((now, permit)),
-                    None => stats.shed += 1,
+                    None => stats.shed_count += 1,
                 }
             }
             for (enqueued_at, _permit) in queue.drain(..queue.len().min(20)) {
                 queue_delay = now - enqueued_at;
-                stats.served += 1;
+                stats.served_count += 1;
                 // Ignore waits in the first three seconds, when a backlog builds up before the shedder can
                 // react.
                 if millis > 3_000 {
@@ -197,11 +197,11 @@ mod tests {
     fn delay_meets_target_under_tenfold_overload() {
         let shedder = LoadShedder::new(3, DELAY_TARGET);
         let stats = simulate(&shedder, 0, 20, 200);
-        assert_eq!(stats.served, 20 * 20_000, "throughput must not drop: {stats:?}");
+        assert_eq!(stats.served_count, 20 * 20_000, "throughput must not drop: {stats:?}");
         assert!(stats.longest_wait <= DELAY_TARGET + DELAY_TARGET / 10, "{stats:?}");
         assert!(shedder.try_acquire(ShardId(1), || Duration::ZERO).is_ok(), "shards are independent");
         simulate(&shedder, 30, 3, 10);
-        assert_eq!(simulate(&shedder, 33, 3, 10).shed, 0, "shedding stops after the overload");
+        assert_eq!(simulate(&shedder, 33, 3, 10).shed_count, 0, "shedding stops after the overload");
     }
 
     #[test]
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn minimum_is_admitted_at_any_delay() {
+    fn minimum_concurrency_is_admitted_at_any_delay() {
         let shedder = LoadShedder::new(1, DELAY_TARGET);
         let one_hour_delay = || Duration::from_secs(3_600);
         let permits: Vec<_> = (0..1_000).map(|_| shedder.try_acquire(SHARD, one_hour_delay)).collect();

@@ -2,7 +2,7 @@
 //!
 //! The checks run cheapest first, so that a request is rejected after reading as little of it as possible:
 //!
-//! 1. Open connections per client ([`per_client`]).
+//! 1. Open connections per client ([`client_concurrency`]).
 //! 2. Request rate per client ([`token_buckets`]; [`proxies`] resolves the client address).
 //! 3. Global request rate.
 //! 4. Rate of reservation requests per buyer.
@@ -10,7 +10,7 @@
 //!
 //! Three kinds of request are treated differently:
 //!
-//! - Status polls by buyers who wait for stock skip steps 2 to 4, and have their own limits ([`polls`]).
+//! - Status polls by buyers who wait for stock skip steps 2 to 4, and have their own limits ([`poll_limits`]).
 //! - A batch request is first checked against the node's capacity for batches ([`batch_capacity`]). Each
 //!   reservation or purchase in the batch then goes through steps 2 to 5.
 //! - Payments for existing reservations skip step 5, and have their own rate for step 3
@@ -18,6 +18,7 @@
 
 mod backoff;
 mod batch_capacity;
+mod client_concurrency;
 #[cfg(test)]
 mod cost;
 mod forwarded;
@@ -25,24 +26,23 @@ mod headers;
 mod limiter;
 mod load_shedder;
 mod payment_priority;
-mod per_client;
-mod polls;
+mod poll_limits;
 mod proxies;
 mod rate;
 mod rate_table;
-mod suspicion;
+mod suspicion_levels;
 mod token_buckets;
 
 pub(crate) use backoff::AdaptiveBackoff;
 pub(crate) use batch_capacity::BatchCapacity;
+pub(crate) use client_concurrency::ClientPermit;
 pub use forwarded::ForwardedHeader;
 pub(crate) use headers::RateLimitPolicy;
 pub use limiter::LimiterConfig;
 pub(crate) use limiter::{AdmittedRequest, ClientAddr, Limiter};
 pub(crate) use load_shedder::ShardPermit;
 pub(crate) use payment_priority::classify_payment_request;
-pub(crate) use per_client::ClientPermit;
-pub(crate) use polls::PollFailure;
+pub(crate) use poll_limits::PollFailure;
 pub use proxies::TrustedProxies;
 pub use rate::{ParseRateError, Rate};
 pub(crate) use rate_table::{KeyHasher, RateTable};

@@ -82,9 +82,9 @@ impl AuthRequirement {
     /// Returns the `Buyer-Id` parameter, if the route uses it.
     pub(super) fn buyer_header(self) -> Option<Parameter> {
         match self {
-            AuthRequirement::Buyer => Some(parameters::buyer_id(true)),
+            AuthRequirement::Buyer => Some(parameters::buyer_id_header(true)),
             AuthRequirement::BuyerOrApiToken | AuthRequirement::BuyerOrService => {
-                Some(parameters::buyer_id(false))
+                Some(parameters::buyer_id_header(false))
             }
             AuthRequirement::Public
             | AuthRequirement::CatalogReader

@@ -28,8 +28,8 @@ pub(crate) fn base_document(operations: &[&ApiOperation], tags: Vec<Tag>, buyer_
         .security_scheme(SESSION_SCHEME, SecurityScheme::ApiKey(session))
         .schema(responses::PROBLEM_SCHEMA_NAME, responses::problem_schema());
     for codes in operations.iter().flat_map(|operation| operation.codes_by_status().into_values()) {
-        components =
-            components.response(responses::component_name(&codes), responses::problem_response(&codes));
+        components = components
+            .response(responses::problem_component_name(&codes), responses::problem_response(&codes));
     }
     let license = LicenseBuilder::new().name("Apache-2.0").build();
     let info = InfoBuilder::new()

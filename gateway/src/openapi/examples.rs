@@ -148,8 +148,8 @@ fn response_examples() -> Vec<(&'static str, Value)> {
 
 /// Returns the example responses about queues, waitlists and draws (lotteries).
 fn waiting_list_examples() -> [(&'static str, Value); 5] {
-    let access = json!({"group": "sneaker", "mode": "queue", "draw": null, "waitlisted": 0, "queue": queue_example(200)});
-    let place = json!({
+    let group_settings = json!({"group": "sneaker", "mode": "queue", "draw": null, "waitlisted": 0, "queue": queue_example(200)});
+    let queue_entry = json!({
         "group": "sneaker", "status": "waiting", "state": "admitting", "position": 412, "ahead": 411,
         "estimated_wait_seconds": 180, "poll_after_seconds": 30, "expires_at": null, "opens_at": null,
         "message": null,
@@ -167,8 +167,8 @@ fn waiting_list_examples() -> [(&'static str, Value); 5] {
         "ticket": "5d006adcc68dd2546194c39053cd60f20260715ce8416ae1fdea1363dd48afe9", "expires_at": null,
     });
     [
-        ("Access", access),
-        ("Place", place),
+        ("Access", group_settings),
+        ("Place", queue_entry),
         ("QueueStatus", queue_status),
         ("WaitlistEntry", waitlist_entry),
         ("DrawEntry", draw_entry),

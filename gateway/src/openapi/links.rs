@@ -4,8 +4,8 @@ use utoipa::ToSchema;
 
 use crate::backend_api::{AuditReport, ClusterChangeStatus, ClusterStatus, ConsistentCut, ReplacementStatus};
 use crate::view::{
-    AccessModeJson, AdjustmentJson, BatchResultsJson, DrawEntryJson, EventJson, GroupChangeJson, OrderJson,
-    ProductJson, QueuePlaceJson, RefundJson, ReservationJson, ReturnJson, StockJson, WaitlistEntryJson,
+    AdjustmentJson, BatchResultsJson, DrawEntryJson, EventJson, GroupChangeJson, OrderJson, ProductJson,
+    QueuePlaceJson, RefundJson, ReservationJson, ReturnJson, SaleModeJson, StockJson, WaitlistEntryJson,
 };
 
 /// An operation id, and pairs of a parameter name and the response field that supplies the parameter's value.
@@ -70,7 +70,7 @@ impl ResponseObject for ReturnJson<'_> {
     const LINKS: &'static [LinkTarget] = &[("get_order", &[("id", "order_id")])];
 }
 
-impl ResponseObject for AccessModeJson<'_> {
+impl ResponseObject for SaleModeJson<'_> {
     const LINKS: &'static [LinkTarget] = &[
         ("get_access", GROUP_PARAMS),
         ("update_queue", GROUP_PARAMS),

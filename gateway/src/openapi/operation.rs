@@ -113,7 +113,7 @@ impl ApiOperation {
     /// it returns.
     pub(crate) fn accepts_ticket(self) -> ApiOperation {
         let description = "The ticket from a `stream_url`. Use it instead of other credentials.";
-        ApiOperation { accepts_ticket: true, ..self }.parameters([parameters::query(
+        ApiOperation { accepts_ticket: true, ..self }.parameters([parameters::optional_query_parameter(
             "ticket",
             schemas::stream_ticket(),
             description,
@@ -127,11 +127,12 @@ impl ApiOperation {
 
     pub(crate) fn requires_idempotency_key(self) -> ApiOperation {
         let codes = [ErrorCode::IdempotencyKeyMissing, ErrorCode::IdempotencyKeyReused];
-        self.parameters([parameters::idempotency_key(true)]).error_codes(&codes)
+        self.parameters([parameters::idempotency_key_header(true)]).error_codes(&codes)
     }
 
     pub(crate) fn accepts_idempotency_key(self) -> ApiOperation {
-        self.parameters([parameters::idempotency_key(false)]).error_codes(&[ErrorCode::IdempotencyKeyReused])
+        self.parameters([parameters::idempotency_key_header(false)])
+            .error_codes(&[ErrorCode::IdempotencyKeyReused])
     }
 
     pub(crate) fn request_body<T: JsonBody + ToSchema>(mut self) -> ApiOperation {
@@ -178,7 +179,7 @@ impl ApiOperation {
         let response = responses::object_response(&name, "Returns a page of results.", &[]);
         self.schemas.push((name, responses::list_page_schema(&T::name()).into()));
         self.add_schemas::<T>();
-        self.parameters(parameters::pagination(cursor_schema)).response(200, response)
+        self.parameters(parameters::pagination_parameters(cursor_schema)).response(200, response)
     }
 
     /// Adds the schema of `T` and every schema that `T` refers to.
@@ -193,7 +194,7 @@ impl ApiOperation {
             JSON_MEDIA_TYPE => Some(Object::with_type(Type::Object)),
             // OpenAPI 3.1 cannot describe the items of an event stream.
             EVENT_STREAM_MEDIA_TYPE => None,
-            "application/octet-stream" => Some(schemas::binary()),
+            "application/octet-stream" => Some(schemas::file_content()),
             _ => Some(Object::with_type(Type::String)),
         };
         let content = Content::new(schema);
@@ -238,16 +239,16 @@ impl ApiOperation {
         let codes_by_status = self.codes_by_status();
         let description =
             [self.description, &self.auth_requirement.description()].join("\n\n").trim().to_owned();
-        let mut securities = self.auth_requirement.security_requirements(self.path, buyer_auth);
+        let mut security_requirements = self.auth_requirement.security_requirements(self.path, buyer_auth);
         if self.accepts_ticket && !matches!(buyer_auth, BuyerAuth::Open) {
-            securities.push(SecurityRequirement::default());
+            security_requirements.push(SecurityRequirement::default());
         }
         let mut builder = OperationBuilder::new()
             .tag(tag)
             .operation_id(Some(self.id))
             .summary(Some(self.summary))
             .description(Some(description))
-            .securities(Some(securities))
+            .securities(Some(security_requirements))
             .request_body(self.body);
         let mut parameters = self.parameters;
         // A buyer's JWT already identifies the buyer, so the buyer id header is optional.
@@ -261,7 +262,7 @@ impl ApiOperation {
             builder = builder.parameters(Some(parameters));
         }
         for (status, codes) in codes_by_status {
-            let reference = Ref::from_response_name(responses::component_name(&codes));
+            let reference = Ref::from_response_name(responses::problem_component_name(&codes));
             builder = builder.response(status.to_string(), reference);
         }
         for (status, mut response) in self.responses {
@@ -276,11 +277,16 @@ impl ApiOperation {
 
 /// Adds a description to each request body field that has none, using the text of the field's validation
 /// error.
-fn describe_fields(mut schema: RefOr<Schema>, expected: fn(&str) -> &'static str) -> RefOr<Schema> {
+fn describe_fields(
+    mut schema: RefOr<Schema>,
+    describe_valid_values: fn(&str) -> &'static str,
+) -> RefOr<Schema> {
     if let RefOr::T(Schema::Object(object)) = &mut schema {
         for (name, property) in &mut object.properties {
             if let RefOr::T(Schema::Object(property)) = property {
-                property.description.get_or_insert_with(|| format!("Must be {}.", expected(name)));
+                property
+                    .description
+                    .get_or_insert_with(|| format!("Must be {}.", describe_valid_values(name)));
             }
         }
     }

@@ -13,39 +13,42 @@ fn parameter(location: ParameterIn, name: &str, schema: Object, description: &st
     parameter.parameter_in(location).required(Required::False).build()
 }
 
-pub(crate) fn required(parameter: Parameter) -> Parameter {
+pub(crate) fn make_required(parameter: Parameter) -> Parameter {
     ParameterBuilder::from(parameter).required(Required::True).build()
 }
 
-pub(crate) fn query(name: &str, schema: Object, description: &str) -> Parameter {
+pub(crate) fn optional_query_parameter(name: &str, schema: Object, description: &str) -> Parameter {
     parameter(ParameterIn::Query, name, schema, description)
 }
 
-pub(crate) fn header(name: &str, schema: Object, description: &str) -> Parameter {
+pub(crate) fn optional_header(name: &str, schema: Object, description: &str) -> Parameter {
     parameter(ParameterIn::Header, name, schema, description)
 }
 
 pub(super) const BUYER_ID_HEADER: &str = "Buyer-Id";
 
-pub(crate) fn buyer_id(is_required: bool) -> Parameter {
-    let header =
-        header(BUYER_ID_HEADER, schemas::buyer_id(), "The ID of the buyer that the request is made for.");
-    if is_required { required(header) } else { header }
+pub(crate) fn buyer_id_header(is_required: bool) -> Parameter {
+    let header = optional_header(
+        BUYER_ID_HEADER,
+        schemas::buyer_id(),
+        "The ID of the buyer that the request is made for.",
+    );
+    if is_required { make_required(header) } else { header }
 }
 
-pub(super) fn idempotency_key(is_required: bool) -> Parameter {
+pub(super) fn idempotency_key_header(is_required: bool) -> Parameter {
     let description = "A unique key that makes the request safe to retry. Use a new key for each operation and the same \
          key for its retries.";
-    let header = header("Idempotency-Key", schemas::idempotency_key(), description);
-    if is_required { required(header) } else { header }
+    let header = optional_header("Idempotency-Key", schemas::idempotency_key(), description);
+    if is_required { make_required(header) } else { header }
 }
 
-pub(super) fn pagination(cursor_schema: Object) -> [Parameter; 2] {
+pub(super) fn pagination_parameters(cursor_schema: Object) -> [Parameter; 2] {
     let limit = ObjectBuilder::new().schema_type(Type::Integer).minimum(Some(1)).maximum(Some(100));
     let limit = limit.default(Some(20.into())).build();
     [
-        query("limit", limit, "The maximum number of objects to return."),
-        query(
+        optional_query_parameter("limit", limit, "The maximum number of objects to return."),
+        optional_query_parameter(
             "after",
             cursor_schema,
             "A pagination cursor. Pass the `next_cursor` value from the previous page.",
@@ -56,24 +59,36 @@ pub(super) fn pagination(cursor_schema: Object) -> [Parameter; 2] {
 /// Returns the `status` query parameter of a list endpoint. `plural_noun` names the listed items, such as
 /// "orders".
 pub(crate) fn status_filter<T: ApiEnum>(plural_noun: &str) -> Parameter {
-    query("status", schemas::enum_of::<T>(), &format!("Only return {plural_noun} with this status."))
+    optional_query_parameter(
+        "status",
+        schemas::enum_of::<T>(),
+        &format!("Only return {plural_noun} with this status."),
+    )
 }
 
-pub(crate) fn if_match() -> Parameter {
-    header("If-Match", schemas::etags(), "Apply the change only if the product's `ETag` matches.")
+pub(crate) fn if_match_header() -> Parameter {
+    optional_header("If-Match", schemas::etags(), "Apply the change only if the product's `ETag` matches.")
 }
 
 pub(crate) fn group_filter() -> Parameter {
-    query("group", schemas::group(), "Only return results for products in this group.")
+    optional_query_parameter(
+        "group",
+        schemas::product_group_id(),
+        "Only return results for products in this group.",
+    )
 }
 
 pub(crate) fn reference_filter() -> Parameter {
-    query("reference", schemas::external_id(), "Only return objects with this exact reference.")
+    optional_query_parameter(
+        "reference",
+        schemas::external_id(),
+        "Only return objects with this exact reference.",
+    )
 }
 
 pub(crate) fn consistent_flag() -> Parameter {
     let description = "Include every change acknowledged before this request. Requires the `viewer` role.";
-    query("consistent", Object::with_type(Type::Boolean), description)
+    optional_query_parameter("consistent", Object::with_type(Type::Boolean), description)
 }
 
 /// Returns one parameter for each placeholder, such as `{id}`, in `path`.
@@ -89,7 +104,9 @@ fn path_parameter(collection: &str, segment: &str) -> Option<Parameter> {
     let id = |example: &str| ObjectBuilder::from(schemas::id()).examples([example]).build();
     let (schema, description) = match collection {
         "products" => (schemas::product_id(), "The ID of the product."),
-        "groups" => (schemas::group(), "The product group: the part of a product ID before the first dot."),
+        "groups" => {
+            (schemas::product_group_id(), "The product group: the part of a product ID before the first dot.")
+        }
         "reservations" => (id(examples::RESERVATION_ID), "The ID of the reservation."),
         "orders" => (id(examples::ORDER_ID), "The ID of the order."),
         "refunds" => (id(examples::REFUND_ID), "The ID of the refund."),
@@ -100,5 +117,5 @@ fn path_parameter(collection: &str, segment: &str) -> Option<Parameter> {
         "shards" => (schemas::integer(0, u64::from(u16::MAX)), "The shard number."),
         _ => (schemas::problem_code(), "The error code."),
     };
-    Some(required(parameter(ParameterIn::Path, name, schema, description)))
+    Some(make_required(parameter(ParameterIn::Path, name, schema, description)))
 }

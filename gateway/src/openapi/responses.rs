@@ -150,7 +150,7 @@ pub(super) fn codes_by_status(codes: &[ErrorCode], has_body: bool) -> BTreeMap<u
     codes_by_status
 }
 
-pub(super) fn component_name(codes: &[ErrorCode]) -> String {
+pub(super) fn problem_component_name(codes: &[ErrorCode]) -> String {
     codes.iter().map(|code| code.as_str()).collect::<Vec<_>>().join("-")
 }
 

@@ -30,7 +30,7 @@ impl From<Refusal> for Problem {
                  node is upgraded and running; nothing was changed, so retry later",
             ),
             Refusal::TooLate => SubmitError::Unavailable.into(),
-            Refusal::TooManyKeys => too_many_idempotency_keys(),
+            Refusal::TooManyKeys => too_many_keys_problem(),
             Refusal::Invalid(field) => invalid_field_problem(field),
             Refusal::NotFound => Problem::not_found(),
             Refusal::KeyReused => Problem::new(
@@ -57,18 +57,20 @@ impl From<Refusal> for Problem {
                 "a buyer can change only `quantity` and `metadata`, and only if the product's \
                  `buyer_can_edit` is true; use a service token for other changes",
             ),
-            Refusal::SaleNotStarted { opens_at } => sale_not_started(opens_at, time::now()),
+            Refusal::SaleNotStarted { opens_at } => sale_not_started_problem(opens_at, time::now()),
             Refusal::SalePaused => Problem::new(
                 ErrorCode::SalePaused,
                 "the product was paused by an operator, or frozen because its stock counts are inconsistent",
             ),
             Refusal::SaleEnded => Problem::new(ErrorCode::SaleEnded, "the sale of this product has ended"),
             Refusal::LimitReached { limit, is_group_limit, live_reservations: reservations } => {
-                limit_reached(limit, is_group_limit, reservations)
+                limit_reached_problem(limit, is_group_limit, reservations)
             }
-            Refusal::SoldOut { available, may_become_available } => sold_out(available, may_become_available),
+            Refusal::SoldOut { available, may_become_available } => {
+                sold_out_problem(available, may_become_available)
+            }
             Refusal::Conflict(status) => conflict_problem(status),
-            Refusal::StockCommitted { held, sold } => stock_committed(held, sold),
+            Refusal::StockCommitted { held, sold } => stock_committed_problem(held, sold),
             Refusal::ReservationExpired => {
                 Problem::new(ErrorCode::ReservationExpired, "the reservation has expired")
             }
@@ -104,7 +106,7 @@ pub(crate) fn revision_mismatch_problem(revision: u64) -> Problem {
         .with_extension(ProblemExtension::CurrentRevision(revision))
 }
 
-fn too_many_idempotency_keys() -> Problem {
+fn too_many_keys_problem() -> Problem {
     Problem::new(
         ErrorCode::RateLimited,
         format!(
@@ -117,14 +119,14 @@ fn too_many_idempotency_keys() -> Problem {
     .with_retry_after(TOO_MANY_KEYS_RETRY_AFTER_SECS)
 }
 
-fn sale_not_started(opens_at: UnixMillis, now: UnixMillis) -> Problem {
+fn sale_not_started_problem(opens_at: UnixMillis, now: UnixMillis) -> Problem {
     let retry_after_secs = opens_at.since(now).0.div_ceil(1_000).max(1);
     Problem::new(ErrorCode::SaleNotStarted, format!("the sale opens at {}", Timestamp(opens_at)))
         .with_extension(ProblemExtension::OpensAt(opens_at))
         .with_retry_after(retry_after_secs)
 }
 
-fn limit_reached(limit: u32, in_group: bool, reservations: Vec<ReservationId>) -> Problem {
+fn limit_reached_problem(limit: u32, in_group: bool, reservations: Vec<ReservationId>) -> Problem {
     let scope = if in_group { "this product group" } else { "this product" };
     Problem::new(
         ErrorCode::LimitReached,
@@ -133,7 +135,7 @@ fn limit_reached(limit: u32, in_group: bool, reservations: Vec<ReservationId>) -
     .with_extension(ProblemExtension::BuyerLimit { limit, in_group, reservations })
 }
 
-fn sold_out(available: u64, may_return: bool) -> Problem {
+fn sold_out_problem(available: u64, may_return: bool) -> Problem {
     let detail = match (available, may_return) {
         (0, false) => "no units are available, and none are held",
         (0, true) => "no units are available, but some are held and may be released",
@@ -148,8 +150,10 @@ fn conflict_problem(state: ConflictState) -> Problem {
         ConflictState::Product(status) => ("product", status.api_name()),
         ConflictState::Reservation(status) => ("reservation", status.api_name()),
         ConflictState::Order(status) => ("order", status.api_name()),
-        ConflictState::PaymentAttemptsExhausted => return too_many_payment_attempts(),
-        ConflictState::PaymentModeMismatch(status, payment) => return wrong_payment_mode(status, payment),
+        ConflictState::PaymentAttemptsExhausted => return payment_attempt_limit_problem(),
+        ConflictState::PaymentModeMismatch(status, payment) => {
+            return wrong_payment_mode_problem(status, payment);
+        }
         ConflictState::ChargesRequired => {
             let detail = "this product requires `charges` before payment; create a reservation, set them \
                  with PATCH /v1/reservations/{id} and a service token, then pay";
@@ -256,13 +260,13 @@ fn conflict_with_status(status: impl ApiEnum, detail: impl Into<Cow<'static, str
         .with_extension(ProblemExtension::CurrentStatus(status.api_name()))
 }
 
-fn wrong_payment_mode(status: ProductStatus, payment: PaymentMode) -> Problem {
+fn wrong_payment_mode_problem(status: ProductStatus, payment: PaymentMode) -> Problem {
     let detail =
         format!("this endpoint does not support products whose `payment` is `{}`", payment.api_name());
     conflict_with_status(status, detail)
 }
 
-fn too_many_payment_attempts() -> Problem {
+fn payment_attempt_limit_problem() -> Problem {
     let detail = format!(
         "this reservation has reached the limit of {} payment attempts, or {} including failed requests to \
          the payment provider; cancel it and create a new one",
@@ -272,7 +276,7 @@ fn too_many_payment_attempts() -> Problem {
     conflict_with_status(ReservationStatus::Held, detail)
 }
 
-fn stock_committed(held: u64, sold: u64) -> Problem {
+fn stock_committed_problem(held: u64, sold: u64) -> Problem {
     Problem::new(
         ErrorCode::StockCommitted,
         format!("the stock cannot be reduced below the units already held ({held}) and sold ({sold})"),
@@ -333,7 +337,7 @@ fn invalid_field_problem(field: InvalidField) -> Problem {
             "charges",
             "a list of at most 20 amounts from 0 to 10000000000000, negated for a discount",
         ),
-        InvalidField::TotalAmount { total, limits } => invalid_total(total, limits),
+        InvalidField::TotalAmount { total, limits } => invalid_total_problem(total, limits),
         InvalidField::ExpiresAt { latest } => Problem::invalid_field(
             "expires_at",
             &format!("in the future and no later than {}, the end of the longest hold", Timestamp(latest)),
@@ -360,7 +364,7 @@ fn invalid_field_problem(field: InvalidField) -> Problem {
     }
 }
 
-fn invalid_total(total: i64, limits: Option<AmountLimits>) -> Problem {
+fn invalid_total_problem(total: i64, limits: Option<AmountLimits>) -> Problem {
     let rule = match limits {
         Some(limits) => format!("the payment provider can only charge {}", describe_amounts(limits)),
         None => "it cannot be negative".to_owned(),
@@ -406,9 +410,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn retry_after_rounds_up_until_opening() {
+    fn retry_after_is_time_until_sale_opens_rounded_up() {
         let retry_after_header = |opens_at, now| {
-            let problem = sale_not_started(UnixMillis(opens_at), UnixMillis(now));
+            let problem = sale_not_started_problem(UnixMillis(opens_at), UnixMillis(now));
             let response = axum::response::IntoResponse::into_response(problem);
             response.headers()["retry-after"].to_str().map(str::to_owned).ok()
         };

@@ -100,10 +100,10 @@ fn wrong_phase_problem(phase: DrawPhase) -> Problem {
 }
 
 pub(super) fn invalid_field_problem(field: WaitingListField) -> Problem {
-    let count = format!("an integer from 1 to {WAITING_LIST_ENTRIES_MAX}");
+    let expected_count = format!("an integer from 1 to {WAITING_LIST_ENTRIES_MAX}");
     match field {
-        WaitingListField::MaxActive => Problem::invalid_field("max_active", &count),
-        WaitingListField::MaxWaiting => Problem::invalid_field("max_waiting", &count),
+        WaitingListField::MaxActive => Problem::invalid_field("max_active", &expected_count),
+        WaitingListField::MaxWaiting => Problem::invalid_field("max_waiting", &expected_count),
         WaitingListField::AdmitPerMinute => {
             Problem::invalid_field("admit_per_minute", "an integer of at least 1, or null")
         }

@@ -20,19 +20,19 @@ use crate::openapi::{AuthRequirement, delete, get, patch, post, put};
 use crate::path_id::{PathId, PathIds};
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::{self, json_response};
-use crate::view::AccessModeJson;
+use crate::view::SaleModeJson;
 
-const PATH: &str = "/v1/groups/{group}/access";
+const ACCESS_MODE_PATH: &str = "/v1/groups/{group}/access";
 /// Body size limit for admitting buyers. It fits 1,000 of the longest buyer ids, even if every character is
 /// escaped with a backslash.
 const ADMISSIONS_BODY_BYTES_MAX: usize = 512 * 1024;
 
 pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
-    get(PATH, "get_access", "Retrieve a group's access mode")
+    get(ACCESS_MODE_PATH, "get_access", "Retrieve a group's access mode")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
-        .json_response::<AccessModeJson<'_>>(200, "Returns the mode, and the state of the queue or draw.")
+        .json_response::<SaleModeJson<'_>>(200, "Returns the mode, and the state of the queue or draw.")
         .register(table, RouteCategory::Operator, get_access_mode);
-    put(PATH, "put_access", "Set a group's access mode")
+    put(ACCESS_MODE_PATH, "put_access", "Set a group's access mode")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
             "Repeating the request changes nothing. Buyers keep their places and entries if only the settings \
@@ -40,13 +40,13 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
              `opens_at` for a queue or draw that has opened, or another `closes_at` or round for a draw.",
         )
         .request_body::<SaleModeBody>()
-        .json_response::<AccessModeJson<'_>>(200, "Returns the new mode and settings.")
+        .json_response::<SaleModeJson<'_>>(200, "Returns the new mode and settings.")
         .error_codes(&[ErrorCode::Conflict, ErrorCode::BuyersWaiting])
         .register(table, RouteCategory::Operator, set_access_mode);
-    patch(PATH, "update_queue", "Change a queue's settings")
+    patch(ACCESS_MODE_PATH, "update_queue", "Change a queue's settings")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .request_body::<QueuePatchBody>()
-        .json_response::<AccessModeJson<'_>>(200, "Returns the new settings.")
+        .json_response::<SaleModeJson<'_>>(200, "Returns the new settings.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, update_queue);
     post("/v1/groups/{group}/queue/admissions", "admit_buyers", "Admit buyers without waiting")
@@ -56,7 +56,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
              admissions do not count against `max_active` or `admit_per_minute`.",
         )
         .request_body::<AdmissionBody>()
-        .json_response::<AccessModeJson<'_>>(200, "The buyers are admitted.")
+        .json_response::<SaleModeJson<'_>>(200, "The buyers are admitted.")
         .error_codes(&[ErrorCode::Conflict, ErrorCode::QueueFull])
         .register(table, RouteCategory::Operator, admit_buyers);
     delete("/v1/groups/{group}/queue/buyers/{buyer_id}", "remove_from_queue", "Remove a buyer from a queue")
@@ -71,23 +71,24 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 async fn get_access_mode<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&call.headers, Role::Viewer)?;
+    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
     let shard = context.shard_of(&ProductId::from(&group));
-    access_mode_response(context.query(shard, Query::WaitingLists(group), call.deadline).await)
+    access_mode_response(context.query(shard, Query::WaitingLists(group), request.deadline).await)
 }
 
 async fn set_access_mode<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let (mode, force) = call.parse_body::<SaleModeBody>().await?.validate(context.backend.waiting_lists())?;
+    let (mode, force) =
+        request.parse_body::<SaleModeBody>().await?.validate(context.backend.waiting_lists())?;
     submit_waiting_list_command(
         &context,
         &group,
-        call,
+        request,
         WaitingListCommand::SetMode { group: group.clone(), mode, force },
     )
     .await
@@ -96,26 +97,31 @@ async fn set_access_mode<P: BackendServices>(
 async fn update_queue<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let patch = call.parse_body::<QueuePatchBody>().await?.validate()?;
-    submit_waiting_list_command(&context, &group, call, WaitingListCommand::ChangeQueue(group.clone(), patch))
-        .await
+    let patch = request.parse_body::<QueuePatchBody>().await?.validate()?;
+    submit_waiting_list_command(
+        &context,
+        &group,
+        request,
+        WaitingListCommand::ChangeQueue(group.clone(), patch),
+    )
+    .await
 }
 
 async fn admit_buyers<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    if context.authenticator.authorize_role(&call.headers, Role::Admin).is_ok() {
-        call.raise_body_limit(ADMISSIONS_BODY_BYTES_MAX);
+    if context.authenticator.authorize_role(&request.headers, Role::Admin).is_ok() {
+        request.raise_body_limit(ADMISSIONS_BODY_BYTES_MAX);
     }
-    let (buyers, expires_at) = call.parse_body::<AdmissionBody>().await?.validate()?;
+    let (buyers, expires_at) = request.parse_body::<AdmissionBody>().await?.validate()?;
     submit_waiting_list_command(
         &context,
         &group,
-        call,
+        request,
         WaitingListCommand::Admit { group: group.clone(), buyers, expires_at },
     )
     .await
@@ -124,26 +130,26 @@ async fn admit_buyers<P: BackendServices>(
 async fn remove_buyer<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathIds(group, buyer): PathIds<GroupId, BuyerId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
-    waiting_list_entries::remove_entry(&context, WaitingListName::Queue(group), buyer, call.deadline).await
+    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    waiting_list_entries::remove_entry(&context, WaitingListName::Queue(group), buyer, request.deadline).await
 }
 
 async fn submit_waiting_list_command<P: BackendServices>(
     context: &HandlerContext<P>,
     group: &GroupId,
-    call: ApiRequest,
+    request: ApiRequest,
     command: WaitingListCommand,
 ) -> Result<Response, Problem> {
-    reject_preconditions(&call.headers)?;
-    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    reject_preconditions(&request.headers)?;
+    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let shard = context.shard_of(&ProductId::from(group));
-    let result = context.submit(shard, Command::WaitingList(Box::new(command)), None, call.deadline).await;
+    let result = context.submit(shard, Command::WaitingList(Box::new(command)), None, request.deadline).await;
     access_mode_response(result.map(|output| output.response))
 }
 
 fn access_mode_response(result: Result<ShardResponse, Problem>) -> Result<Response, Problem> {
-    let access = responses::expect_access(result.map_err(explain_group_not_found)?)?;
-    Ok(json_response(StatusCode::OK, &AccessModeJson::from(&*access)))
+    let waiting_lists = responses::expect_waiting_lists(result.map_err(explain_group_not_found)?)?;
+    Ok(json_response(StatusCode::OK, &SaleModeJson::from(&*waiting_lists)))
 }

@@ -26,8 +26,12 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
         });
     get("/assets/{name}", "get_asset", "Retrieve a script, stylesheet or image of the web pages")
         .parameters([
-            parameters::query("v", string(), "The file's version. If it is current, caches keep the file."),
-            parameters::header("If-None-Match", string(), "The `ETag` of a cached copy."),
+            parameters::optional_query_parameter(
+                "v",
+                string(),
+                "The file's version. If it is current, caches keep the file.",
+            ),
+            parameters::optional_header("If-None-Match", string(), "The `ETag` of a cached copy."),
         ])
         .response(200, file.build())
         .response(304, openapi::Response::new("The cached copy is current."))

@@ -50,7 +50,7 @@ pub(super) fn attempt_operation(path: &'static str, id: &'static str, summary: &
 
 pub(super) fn challenge_solution_header() -> Parameter {
     let description = "The solution to the `challenge` from a `challenge_required` error.";
-    parameters::header("Challenge-Solution", schemas::challenge_solution(), description)
+    parameters::optional_header("Challenge-Solution", schemas::challenge_solution(), description)
 }
 
 /// An attempt that has passed the rate-limit and load checks, which run before its body is read.
@@ -184,8 +184,8 @@ pub(super) fn prepare_attempt<P: BackendServices>(
 
 pub(super) fn record_outcome<P>(context: &HandlerContext<P>, result: &Result<CommandOutput, Problem>) {
     match result {
-        Ok(CommandOutput { replayed, .. }) => context.metrics.record_attempt_granted(*replayed),
-        Err(problem) => context.metrics.record_attempt_refused(problem.code()),
+        Ok(CommandOutput { replayed, .. }) => context.metrics.record_reservation_granted(*replayed),
+        Err(problem) => context.metrics.record_reservation_refused(problem.code()),
     }
 }
 
@@ -205,7 +205,7 @@ pub(super) fn record_and_respond<P>(
     };
     // Sign the stream URL as of the reservation's creation time, so that a replay returns an identical
     // response.
-    let signer = context.stream_url_keys.url_signer(reservation.created_at);
+    let signer = context.stream_ticket_keys.url_signer(reservation.created_at);
     let response = responses::reservation_response(status, &reservation, ResponseAudience::Buyer, &signer);
     let response = responses::with_location(response, &format!("/v1/reservations/{}", reservation.id));
     Ok(responses::with_replayed_header(response, output.replayed))

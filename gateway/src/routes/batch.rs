@@ -52,7 +52,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
              attempt has the same limits and idempotency scope, so you can retry it through either route. \
              The body can have up to 8 MiB.",
         )
-        .parameters([parameters::query(
+        .parameters([parameters::optional_query_parameter(
             "problems",
             schemas::problem_style(),
             "With `full`, each failed result also has `type`, `title` and `detail`.",
@@ -67,24 +67,24 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 
 async fn reserve_batch<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     // Unlike the non-batch endpoint, authorize before reading the body, because the body is large.
-    let role = context.authenticator.authorize_batch(&call.headers)?;
-    let problem_style = match call.parse_query(&["problems"])?.get("problems") {
+    let role = context.authenticator.authorize_batch(&request.headers)?;
+    let problem_style = match request.parse_query(&["problems"])?.get("problems") {
         None | Some("compact") => ProblemStyle::Compact,
         Some("full") => ProblemStyle::Full,
         Some(_) => return Err(Problem::invalid_field("problems", "\"compact\" or \"full\"")),
     };
-    body::check_json_content_type(&call.headers)?;
+    body::check_json_content_type(&request.headers)?;
 
     // The batch must start within the first half of the request timeout. If it started later, its attempts
     // could time out with unknown outcomes.
-    let (deadline, start_by) = (call.deadline, call.deadline - context.request_timeout / 2);
-    call.deadline = start_by;
-    let declared_bytes = call.body_length().map_or(BODY_BYTES_MAX, |bytes| bytes.min(BODY_BYTES_MAX));
+    let (deadline, start_by) = (request.deadline, request.deadline - context.request_timeout / 2);
+    request.deadline = start_by;
+    let declared_bytes = request.body_length().map_or(BODY_BYTES_MAX, |bytes| bytes.min(BODY_BYTES_MAX));
     let mut body_permit = context.batch_capacity.acquire_body(declared_bytes, start_by).await?;
-    let bytes = call.raw_body(BODY_BYTES_MAX).await?;
+    let bytes = request.read_raw_body(BODY_BYTES_MAX).await?;
     drop(body_permit.split(declared_bytes.saturating_sub(bytes.len())));
     let BatchBody { attempts } = body::parse(&bytes)?;
     if let Some(span) = Span::current() {
@@ -92,14 +92,14 @@ async fn reserve_batch<P: BackendServices>(
     }
     let _attempts_permit = context.batch_capacity.acquire_attempts(attempts.len(), start_by).await?;
 
-    let batch = BatchRunner { context: &context, role, client: call.client_ip, deadline };
+    let batch = BatchRunner { context: &context, role, client_ip: request.client_ip, deadline };
     let mut results: Vec<_> = attempts.iter().map(|_| None).collect();
     // Without `unconstrained`, tokio's cooperative budget would allow only 128 shard replies per poll.
     with_deadline(deadline, unconstrained(batch.run(&attempts, &mut results))).await;
     let results = results.into_iter().map(|result| AttemptResultJson {
         result: result.unwrap_or_else(|| batch.finish_attempt(Err(SubmitError::OutcomeUnknown.into()))),
         problem_style,
-        ticket_keys: &context.stream_url_keys,
+        stream_url_keys: &context.stream_ticket_keys,
     });
     Ok(responses::json_response(StatusCode::OK, &BatchResultsJson { results: results.collect() }))
 }
@@ -108,7 +108,7 @@ async fn reserve_batch<P: BackendServices>(
 struct BatchRunner<'c, P> {
     context: &'c HandlerContext<P>,
     role: Option<Role>,
-    client: Option<IpAddr>,
+    client_ip: Option<IpAddr>,
     deadline: Instant,
 }
 
@@ -116,7 +116,7 @@ struct BatchRunner<'c, P> {
 struct ValidAttempt<'a> {
     attempt: ReservationAttempt,
     key: IdempotencyKey,
-    solution: Option<Cow<'a, str>>,
+    challenge_solution: Option<Cow<'a, str>>,
     suspicion_level: u32,
 }
 
@@ -140,7 +140,7 @@ impl<P: BackendServices> BatchRunner<'_, P> {
             // The HTTP request already took the rate limit tokens for the first attempt. The limiter has its
             // own metric for refusals, so a refusal here skips `finish_attempt`.
             if index > 0
-                && let Err(problem) = self.context.limiter.take_rate_tokens(self.client, self.role)
+                && let Err(problem) = self.context.limiter.take_rate_tokens(self.client_ip, self.role)
             {
                 results[index] = Some(Err(problem));
                 continue;
@@ -189,31 +189,26 @@ impl<P: BackendServices> BatchRunner<'_, P> {
     fn admit<'a>(&self, attempt: &'a RawValue) -> Result<ValidAttempt<'a>, Problem> {
         let BatchAttempt { product, buyer, key, fields, challenge_solution } =
             BatchAttempt::parse(attempt, self.context.body_bytes_max)?;
-        let shard = self.context.shard_of_attempt(&product, buyer.as_ref().ok());
-        let admission = AdmittedAttempt::admit(self.context, shard, buyer.as_ref().ok(), self.client)?;
+        let shard = self.context.shard_for_reservation(&product, buyer.as_ref().ok());
+        let admission = AdmittedAttempt::admit(self.context, shard, buyer.as_ref().ok(), self.client_ip)?;
         let (fields, key, buyer) = (fields?, key?, buyer?);
         let attempt = ReservationAttempt { shard, product, buyer, fields, kind: AttemptKind::Hold };
-        Ok(ValidAttempt {
-            attempt,
-            key,
-            solution: challenge_solution,
-            suspicion_level: admission.suspicion_level,
-        })
+        Ok(ValidAttempt { attempt, key, challenge_solution, suspicion_level: admission.suspicion_level })
     }
 
     async fn challenge_and_submit(&self, valid: ValidAttempt<'_>) -> Result<CommandOutput, Problem> {
-        let ValidAttempt { attempt, key, solution, suspicion_level } = valid;
+        let ValidAttempt { attempt, key, challenge_solution, suspicion_level } = valid;
         // Bind the challenge to the non-batch route, so that its solution is valid on both endpoints.
         let scope = ChallengeScope {
             route: CREATE_PATH,
             buyer: &attempt.buyer,
             product: &attempt.product,
-            key: &key,
+            idempotency_key: &key,
         };
         let inventory = self.context.backend.inventory();
         self.context
             .challenge_enforcer
-            .enforce(inventory, &solution.as_deref(), scope, suspicion_level)
+            .enforce(inventory, &challenge_solution.as_deref(), scope, suspicion_level)
             .await?;
         submit_attempt(self.context, attempt, key, self.deadline).await
     }

@@ -58,31 +58,32 @@ impl ResponseObject for ErasureJson<'_> {}
 async fn erase_by_path<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(buyer): PathId<BuyerId>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    call.expect_empty_body().await?;
-    erase(&context, &buyer, call).await
+    request.expect_empty_body().await?;
+    erase(&context, &buyer, request).await
 }
 
 async fn erase_by_body<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let buyer = call.parse_body::<ErasureBody>().await?.validate()?;
-    erase(&context, &buyer, call).await
+    let buyer = request.parse_body::<ErasureBody>().await?.validate()?;
+    erase(&context, &buyer, request).await
 }
 
 async fn erase<P: BackendServices>(
     context: &HandlerContext<P>,
     buyer: &BuyerId,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let result =
-        with_deadline(call.deadline, context.backend.inventory().erase_buyer(buyer, call.deadline)).await;
-    let incomplete = |error| {
+        with_deadline(request.deadline, context.backend.inventory().erase_buyer(buyer, request.deadline))
+            .await;
+    let incomplete_erasure_problem = |error| {
         Problem::from(error).with_detail("the erasure has not finished on every shard; repeat the request")
     };
-    result.unwrap_or(Err(SubmitError::OutcomeUnknown)).map_err(incomplete)??;
+    result.unwrap_or(Err(SubmitError::OutcomeUnknown)).map_err(incomplete_erasure_problem)??;
     Ok(json_response(StatusCode::OK, &ErasureJson { buyer_id: buyer, erased: true }))
 }

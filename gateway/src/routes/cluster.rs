@@ -49,7 +49,11 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
             "Recounts all reservations, orders, payments and refunds on every replica. This can take up \
              to a minute.",
         )
-        .parameters([parameters::query("product_id", schemas::product_id(), "Only audit this product.")])
+        .parameters([parameters::optional_query_parameter(
+            "product_id",
+            schemas::product_id(),
+            "Only audit this product.",
+        )])
         .json_response::<AuditReport>(200, "Returns the audit report.")
         .error_codes(&[ErrorCode::NotFound])
         .register(table, RouteCategory::Operator, run_audit);
@@ -92,16 +96,20 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
         .register(table, RouteCategory::Operator, create_consistent_cut);
     get("/v1/cluster/shards/{id}/capture", "get_capture", "Download a shard's snapshot from a cut")
         .requires_auth(AuthRequirement::Role(Role::Admin))
-        .parameters([parameters::required(parameters::query(
+        .parameters([parameters::make_required(parameters::optional_query_parameter(
             "name",
-            schemas::cut_snapshot_name(),
+            schemas::backup_snapshot_name(),
             "The capture's name.",
         ))])
         .raw_response(BINARY_MEDIA_TYPE, "Returns the snapshot file, which includes checksums.")
         .response_headers(&[("Log-Index", "The last log index that the snapshot includes.")])
         .register(table, RouteCategory::Operator, download_cut_snapshot);
     let position_parameter = |name, description| {
-        parameters::required(parameters::query(name, schemas::integer(0, u64::MAX >> 1), description))
+        parameters::make_required(parameters::optional_query_parameter(
+            name,
+            schemas::integer(0, u64::MAX >> 1),
+            description,
+        ))
     };
     get("/v1/cluster/shards/{id}/journal", "get_journal_page", "Download a page of a shard's journal")
         .requires_auth(AuthRequirement::Role(Role::Admin))
@@ -122,7 +130,11 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description("Used by `flashsale backup`. After a conflict, continue with a newer snapshot.")
         .parameters([
-            parameters::required(parameters::query("file", schemas::archive_file_name(), "The file's name.")),
+            parameters::make_required(parameters::optional_query_parameter(
+                "file",
+                schemas::archive_file_name(),
+                "The file's name.",
+            )),
             position_parameter("log_index", "The log index of the snapshot that lists the file."),
         ])
         .raw_response(BINARY_MEDIA_TYPE, "Returns the file. Its name includes its checksum.")

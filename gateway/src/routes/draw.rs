@@ -22,8 +22,8 @@ use crate::identity::Role;
 use crate::openapi::{AuthRequirement, ResponseObject, get, post};
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem, ProblemExtension};
-use crate::responses::{CACHE_FOR_A_SECOND, cacheable_json_response, expect_access, json_response};
-use crate::view::{AccessModeJson, DrawJson};
+use crate::responses::{CACHE_FOR_A_SECOND, cacheable_json_response, expect_waiting_lists, json_response};
+use crate::view::{DrawJson, SaleModeJson};
 
 /// `Cache-Control` for a finished draw's proof. The proof never changes, but the group's next draw replaces
 /// it.
@@ -56,9 +56,9 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
              the request has no further effect.",
         )
         .request_body::<BeaconBody>()
-        .json_response::<AccessModeJson<'_>>(200, "The signature is recorded, and the draw continues.")
+        .json_response::<SaleModeJson<'_>>(200, "The signature is recorded, and the draw continues.")
         .error_codes(&[ErrorCode::Conflict])
-        .register(table, RouteCategory::Operator, submit_beacon);
+        .register(table, RouteCategory::Operator, submit_beacon_signature);
 }
 
 impl ResponseObject for DrawJson<'_> {}
@@ -66,35 +66,37 @@ impl ResponseObject for DrawJson<'_> {}
 async fn get_draw<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let mut access = context.public_group_status(&group, call.deadline).await.map_err(explain_not_found)?;
-    if access.draw.is_none() {
-        access = Box::pin(context.group_status_from_leader(&group, call.deadline))
+    let mut group_status =
+        context.public_group_status(&group, request.deadline).await.map_err(explain_not_found)?;
+    if group_status.draw.is_none() {
+        group_status = Box::pin(context.group_status_from_leader(&group, request.deadline))
             .await
             .map_err(explain_not_found)?;
     }
-    let (_, body) = access.draw.as_ref().ok_or_else(no_draw_problem)?;
+    let (_, body) = group_status.draw.as_ref().ok_or_else(no_draw_problem)?;
     Ok(cacheable_json_response(body.clone(), CACHE_FOR_A_SECOND))
 }
 
 async fn get_draw_proof<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let mut access = context.public_group_status(&group, call.deadline).await.map_err(explain_not_found)?;
-    if access.draw.as_ref().is_none_or(|(draw, _)| draw.progress.phase < DrawPhase::Done) {
+    let mut group_status =
+        context.public_group_status(&group, request.deadline).await.map_err(explain_not_found)?;
+    if group_status.draw.as_ref().is_none_or(|(draw, _)| draw.progress.phase < DrawPhase::Done) {
         // The cached state may be behind, so ask the leader. A client that saw `done` on another node expects
         // a proof with the result.
-        match context.group_status_from_leader(&group, call.deadline).await {
+        match context.group_status_from_leader(&group, request.deadline).await {
             // `NotFound` here means that queries to the leader are being rate limited, so use the cached
             // state.
             Err(problem) if problem.code() == ErrorCode::NotFound => {}
-            confirmed => access = confirmed?,
+            confirmed => group_status = confirmed?,
         }
     }
-    let draw = access.draw.as_ref().ok_or_else(no_draw_problem)?.0.clone();
+    let draw = group_status.draw.as_ref().ok_or_else(no_draw_problem)?.0.clone();
     let (version, cache_control) = match draw.progress.phase {
         DrawPhase::Purged => {
             let detail = "the proof was deleted 30 days after the draw; ask the shop for a saved copy";
@@ -104,12 +106,12 @@ async fn get_draw_proof<P: BackendServices>(
         _ => ("committed", CACHE_FOR_A_SECOND),
     };
     let etag = format!("\"{}-{version}\"", hex::encode(require_commitment(&draw)?));
-    let mut response = if matches_etag(&call.headers, &etag) {
+    let mut response = if matches_etag(&request.headers, &etag) {
         (StatusCode::NOT_MODIFIED, [(header::CACHE_CONTROL, cache_control)]).into_response()
     } else {
         let document =
             context.backend.waiting_lists().draw_proof(context.shard_of(&ProductId::from(&group)), draw);
-        let document = with_deadline(call.deadline, document).await.flatten().ok_or_else(|| {
+        let document = with_deadline(request.deadline, document).await.flatten().ok_or_else(|| {
             Problem::from(SubmitError::Unavailable)
                 .with_detail("this node is still preparing the proof; retry")
         })?;
@@ -127,16 +129,16 @@ fn matches_etag(headers: &HeaderMap, etag: &str) -> bool {
     tags.any(|tag| tag == "*" || tag.strip_prefix("W/").unwrap_or(tag) == etag)
 }
 
-async fn submit_beacon<P: BackendServices>(
+async fn submit_beacon_signature<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let (signature, round) = call.parse_body::<BeaconBody>().await?.validate()?;
-    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
-    let mut access =
-        context.waiting_lists_from_leader(&group, call.deadline).await.map_err(explain_not_found)?;
-    let draw = access.draw.as_ref().ok_or_else(no_draw_problem)?;
+    let (signature, round) = request.parse_body::<BeaconBody>().await?.validate()?;
+    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let mut waiting_lists =
+        context.waiting_lists_from_leader(&group, request.deadline).await.map_err(explain_not_found)?;
+    let draw = waiting_lists.draw.as_ref().ok_or_else(no_draw_problem)?;
     require_commitment(draw)?;
     let beacon = draw.settings.beacon;
     if round.is_some_and(|round| round != beacon.round) {
@@ -145,22 +147,24 @@ async fn submit_beacon<P: BackendServices>(
     let is_recorded = |draw: &DrawView| draw.progress.signature == Some(signature);
     if !is_recorded(draw) {
         let verified =
-            with_deadline(call.deadline, context.backend.waiting_lists().verify_beacon(beacon, signature));
+            with_deadline(request.deadline, context.backend.waiting_lists().verify_beacon(beacon, signature));
         verified.await.ok_or(SubmitError::Unavailable)?.map_err(|error| beacon_problem(error, draw))?;
         let command =
             Command::WaitingList(Box::new(WaitingListCommand::RevealDraw { draw: draw.id, signature }));
         let shard = context.shard_of(&ProductId::from(&group));
-        access = match context.submit(shard, command, None, call.deadline).await {
-            Ok(output) => *expect_access(output.response)?,
+        waiting_lists = match context.submit(shard, command, None, request.deadline).await {
+            Ok(output) => *expect_waiting_lists(output.response)?,
             // The leader may have fetched the same signature in the meantime.
             Err(problem) if problem.code() == ErrorCode::Conflict => {
-                let access = context.waiting_lists_from_leader(&group, call.deadline).await?;
-                Some(access).filter(|access| access.draw.as_ref().is_some_and(is_recorded)).ok_or(problem)?
+                let latest_lists = context.waiting_lists_from_leader(&group, request.deadline).await?;
+                Some(latest_lists)
+                    .filter(|lists| lists.draw.as_ref().is_some_and(is_recorded))
+                    .ok_or(problem)?
             }
             Err(problem) => return Err(problem),
         };
     }
-    Ok(json_response(StatusCode::OK, &AccessModeJson::from(&access)))
+    Ok(json_response(StatusCode::OK, &SaleModeJson::from(&waiting_lists)))
 }
 
 fn beacon_problem(error: BeaconError, draw: &DrawView) -> Problem {

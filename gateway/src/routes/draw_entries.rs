@@ -19,22 +19,22 @@ use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
 use crate::view::DrawEntryJson;
 
-const PATH: &str = "/v1/groups/{group}/draw/entries";
+const DRAW_ENTRIES_PATH: &str = "/v1/groups/{group}/draw/entries";
 
 pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
-    join_operation(PATH, "enter_draw", "Enter a draw")
+    join_operation(DRAW_ENTRIES_PATH, "enter_draw", "Enter a draw")
         .description("A buyer has one entry per group. Repeating the request returns the same entry.")
         .request_body::<DrawEntryBody>()
         .json_response::<DrawEntryJson<'_>>(200, "Returns the buyer's entry and its ticket.")
         .error_codes(&[ErrorCode::SaleNotStarted, ErrorCode::LimitReached])
         .register(table, RouteCategory::Shop, enter_draw);
-    get(PATH, "get_draw_entry", "Retrieve a draw entry")
+    get(DRAW_ENTRIES_PATH, "get_draw_entry", "Retrieve a draw entry")
         .requires_auth(AuthRequirement::Buyer)
         .description("When `status` is `won`, pay for `reservation_id` before `expires_at`.")
         .json_response::<DrawEntryJson<'_>>(200, "Returns the buyer's entry.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Shop, get_draw_entry);
-    delete(PATH, "withdraw_from_draw", "Withdraw from a draw")
+    delete(DRAW_ENTRIES_PATH, "withdraw_from_draw", "Withdraw from a draw")
         .requires_auth(AuthRequirement::Buyer)
         .description("A buyer can withdraw until the draw's `closes_at`.")
         .response(204, OpenApiResponse::new("The entry is removed."))
@@ -48,8 +48,9 @@ async fn enter_draw<P: BackendServices>(
     mut call: ApiRequest,
 ) -> Result<Response, Problem> {
     let join = AdmittedJoin::admit(&context, context.shard_of(&ProductId::from(&group)), &call)?;
-    let units = call.parse_body::<DrawEntryBody>().await.and_then(|form| form.validate(&group));
-    let request = units.map(|(product, quantity)| JoinRequest::Draw {
+    let product_and_quantity =
+        call.parse_body::<DrawEntryBody>().await.and_then(|form| form.validate(&group));
+    let request = product_and_quantity.map(|(product, quantity)| JoinRequest::Draw {
         product,
         quantity,
         ticket: ids::new_draw_ticket(),

@@ -41,7 +41,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
              can be returned more than once, so deduplicate by `id`. A page can be short or empty although \
              `has_more` is true, because a request examines a limited number of events.",
         )
-        .parameters([parameters::query(
+        .parameters([parameters::optional_query_parameter(
             "types",
             schemas::event_types(),
             "The event types to return, separated by commas. The default is `product`, `adjustment`, \
@@ -56,30 +56,31 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 /// order.
 async fn list_events<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let query = call.parse_query(&["limit", "after", "types"])?;
+    let query = request.parse_query(&["limit", "after", "types"])?;
     let (limit, after) = (query.limit()?, query.parse_param("after", StartPosition::EXPECTED)?);
     let types = parse_types(query.get("types"))?;
-    context.authenticator.authorize_role(&call.headers, Role::Service)?;
+    context.authenticator.authorize_role(&request.headers, Role::Service)?;
     context.load_stream_url_key(ShardId(0)).await;
-    let history =
-        context.stream_url_keys.history_id(&context.cluster_name).ok_or(SubmitError::Unavailable)?;
-    let positions = start_positions(usize::from(context.backend.inventory().shard_count()), history, after)?;
+    let history_id =
+        context.stream_ticket_keys.history_id(&context.cluster_name).ok_or(SubmitError::Unavailable)?;
+    let positions =
+        start_positions(usize::from(context.backend.inventory().shard_count()), history_id, after)?;
     let mut scans: Vec<ShardScan> = (0..).map(ShardId).zip(positions).map(ShardScan::new).collect();
-    scan_shards(&context, &mut scans, &types, limit, call.deadline).await?;
-    Ok(merge_into_response(scans, history, limit))
+    scan_shards(&context, &mut scans, &types, limit, request.deadline).await?;
+    Ok(merge_into_response(scans, history_id, limit))
 }
 
 /// Parses the comma-separated `types` query parameter. Returns the default types if it is absent.
 fn parse_types(text: Option<&str>) -> Result<Vec<EventType>, Problem> {
     let Some(text) = text else { return Ok(EventType::DEFAULT.to_vec()) };
     let requested: Result<Vec<EventType>, _> = text.split(',').map(|name| name.trim().parse()).collect();
-    let named = requested.map_err(|UnknownEventType| {
+    let requested_types = requested.map_err(|UnknownEventType| {
         let names = EventType::ALL.map(EventType::as_str).join(", ");
         Problem::invalid_field("types", &format!("a comma-separated list of these types: {names}"))
     })?;
-    Ok(EventType::ALL.into_iter().filter(|event_type| named.contains(event_type)).collect())
+    Ok(EventType::ALL.into_iter().filter(|event_type| requested_types.contains(event_type)).collect())
 }
 
 /// The progress of a search through one shard's events, and the matches found so far.

@@ -25,7 +25,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     let step_operation = |path, id, summary| {
         post(path, id, summary)
             .requires_auth(AuthRequirement::Role(Role::Service))
-            .parameters([parameters::buyer_id(false)])
+            .parameters([parameters::buyer_id_header(false)])
             .accepts_idempotency_key()
             .error_codes(&[ErrorCode::Conflict, ErrorCode::ReservationExpired])
     };
@@ -67,10 +67,10 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 async fn start_checkout<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(reservation): PathId<ReservationId>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    call.expect_empty_body().await?;
-    let step = ExternalPaymentRequest::new(&context, call, reservation, "checkout")?;
+    request.expect_empty_body().await?;
+    let step = ExternalPaymentRequest::new(&context, request, reservation, "checkout")?;
     let command = Command::Checkout(Checkout { reservation, buyer: step.caller.buyer.clone() });
     step.submit(&context, command).await
 }
@@ -79,10 +79,10 @@ async fn start_checkout<P: BackendServices>(
 async fn confirm_payment<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(reservation): PathId<ReservationId>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let (payment, paid) = call.parse_body::<ConfirmationBody>().await?.validate()?;
-    let step = ExternalPaymentRequest::new(&context, call, reservation, "confirm")?;
+    let (payment, paid) = request.parse_body::<ConfirmationBody>().await?.validate()?;
+    let step = ExternalPaymentRequest::new(&context, request, reservation, "confirm")?;
     let (buyer, order) = (step.caller.buyer.clone(), ids::new_order_id(reservation.shard()));
     let command = Command::Confirm(Confirm { reservation, buyer, order, payment, paid });
     step.submit(&context, command).await
@@ -92,10 +92,10 @@ async fn confirm_payment<P: BackendServices>(
 async fn release_payment<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(reservation): PathId<ReservationId>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    call.expect_empty_body().await?;
-    let step = ExternalPaymentRequest::new(&context, call, reservation, "release")?;
+    request.expect_empty_body().await?;
+    let step = ExternalPaymentRequest::new(&context, request, reservation, "release")?;
     let command = Command::AbandonCheckout(AbandonCheckout { reservation, buyer: step.caller.buyer.clone() });
     step.submit(&context, command).await
 }
@@ -103,23 +103,23 @@ async fn release_payment<P: BackendServices>(
 /// An authenticated request for one step of an external payment. The idempotency key is optional here, unlike
 /// on buyer and admin routes.
 struct ExternalPaymentRequest {
-    call: ApiRequest,
+    request: ApiRequest,
     reservation: ReservationId,
     action: &'static str,
     caller: ApiTokenCaller,
-    key: Option<IdempotencyKey>,
+    idempotency_key: Option<IdempotencyKey>,
 }
 
 impl ExternalPaymentRequest {
     fn new<P>(
         context: &HandlerContext<P>,
-        call: ApiRequest,
+        request: ApiRequest,
         reservation: ReservationId,
         action: &'static str,
     ) -> Result<ExternalPaymentRequest, Problem> {
-        let key = IdempotencyKey::from_optional_header(&call.headers)?;
-        let caller = context.authenticator.authorize_role(&call.headers, Role::Service)?;
-        Ok(ExternalPaymentRequest { call, reservation, action, caller, key })
+        let idempotency_key = IdempotencyKey::from_optional_header(&request.headers)?;
+        let caller = context.authenticator.authorize_role(&request.headers, Role::Service)?;
+        Ok(ExternalPaymentRequest { request, reservation, action, caller, idempotency_key })
     }
 
     async fn submit<P: BackendServices>(
@@ -129,8 +129,8 @@ impl ExternalPaymentRequest {
     ) -> Result<Response, Problem> {
         let shard = context.check_shard_exists(self.reservation.shard())?;
         let route = format!("POST /v1/reservations/{}/{}", self.reservation, self.action);
-        let scope = self.key.map(|key| key.into_scope(self.caller.principal(), route));
-        let output = context.submit(shard, command, scope, self.call.deadline).await?;
+        let scope = self.idempotency_key.map(|key| key.into_scope(self.caller.principal(), route));
+        let output = context.submit(shard, command, scope, self.request.deadline).await?;
         let reservation = responses::expect_reservation(output.response)?;
         let audience = ResponseAudience::for_buyer(self.caller.buyer.as_ref());
         let response = responses::reservation_response(

@@ -37,28 +37,33 @@ pub(crate) type FastPathHandler =
 
 /// The parts of each route's path before and after its parameter.
 const RESERVE_PATH_PARTS: (&str, &str) = split_at_parameter(reservations::CREATE_PATH);
-const QUEUE_PATH_PARTS: (&str, &str) = split_at_parameter(queue::PATH);
+const QUEUE_PATH_PARTS: (&str, &str) = split_at_parameter(queue::QUEUE_PATH);
 
 /// Returns a handler that behaves like the router's handlers, and records the same latency metrics.
 pub(crate) fn build_fast_path_handler<P: BackendServices>(context: HandlerContext<P>) -> FastPathHandler {
     let reserve_metrics = context.metrics.route_metrics("POST", reservations::CREATE_PATH);
     let [join_metrics, poll_metrics] =
-        ["POST", "GET"].map(|method| context.metrics.route_metrics(method, queue::PATH));
-    Arc::new(move |route, client, request| {
+        ["POST", "GET"].map(|method| context.metrics.route_metrics(method, queue::QUEUE_PATH));
+    Arc::new(move |route, client_ip, request| {
         let started_at = Instant::now();
-        let (call, state) = (ApiRequest::new(&context, client, request, started_at), State(context.clone()));
+        let (api_request, state) =
+            (ApiRequest::new(&context, client_ip, request, started_at), State(context.clone()));
         match route {
             FastRoute::Reserve(product) => with_latency_metrics(
                 &reserve_metrics,
                 started_at,
-                reservations::create_reservation(state, PathId(product), call),
+                reservations::create_reservation(state, PathId(product), api_request),
             ),
-            FastRoute::JoinQueue(group) => {
-                with_latency_metrics(&join_metrics, started_at, queue::join_queue(state, PathId(group), call))
-            }
-            FastRoute::PollQueue(group) => {
-                with_latency_metrics(&poll_metrics, started_at, queue::get_place(state, PathId(group), call))
-            }
+            FastRoute::JoinQueue(group) => with_latency_metrics(
+                &join_metrics,
+                started_at,
+                queue::join_queue(state, PathId(group), api_request),
+            ),
+            FastRoute::PollQueue(group) => with_latency_metrics(
+                &poll_metrics,
+                started_at,
+                queue::get_place(state, PathId(group), api_request),
+            ),
         }
     })
 }

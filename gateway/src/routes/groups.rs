@@ -23,24 +23,24 @@ use crate::responses::{self, json_response};
 use crate::view::GroupChangeJson;
 
 pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
-    let group_change = |path, id, summary| {
+    let group_operation = |path, id, summary| {
         post(path, id, summary)
             .requires_auth(AuthRequirement::Role(Role::Admin))
             .requires_idempotency_key()
             .json_response::<GroupChangeJson<'_>>(200, "The change was applied atomically.")
             .response_headers(&[REPLAYED_HEADER_DOC])
     };
-    group_change("/v1/groups/{group}/pause", "pause_group", "Pause a group").requires_empty_body().register(
-        table,
-        RouteCategory::Operator,
-        |context, group, call| set_paused::<P>(context, group, call, true),
-    );
-    group_change("/v1/groups/{group}/resume", "resume_group", "Resume a group")
+    group_operation("/v1/groups/{group}/pause", "pause_group", "Pause a group")
+        .requires_empty_body()
+        .register(table, RouteCategory::Operator, |context, group, call| {
+            set_paused::<P>(context, group, call, true)
+        });
+    group_operation("/v1/groups/{group}/resume", "resume_group", "Resume a group")
         .requires_empty_body()
         .register(table, RouteCategory::Operator, |context, group, call| {
             set_paused::<P>(context, group, call, false)
         });
-    group_change("/v1/groups/{group}/schedule", "schedule_group", "Schedule a group")
+    group_operation("/v1/groups/{group}/schedule", "schedule_group", "Schedule a group")
         .request_body::<ScheduleBody>()
         .register(table, RouteCategory::Operator, schedule_group);
 }
@@ -48,38 +48,40 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 async fn set_paused<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
     paused: bool,
 ) -> Result<Response, Problem> {
-    call.expect_empty_body().await?;
+    request.expect_empty_body().await?;
     let change = GroupChange { paused: Some(paused), ..GroupChange::default() };
-    submit_group_change(&context, group, call, if paused { "pause" } else { "resume" }, change).await
+    submit_group_change(&context, group, request, if paused { "pause" } else { "resume" }, change).await
 }
 
 async fn schedule_group<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let change = call.parse_body::<ScheduleBody>().await?.validate()?;
-    submit_group_change(&context, group, call, "schedule", change).await
+    let change = request.parse_body::<ScheduleBody>().await?.validate()?;
+    submit_group_change(&context, group, request, "schedule", change).await
 }
 
 async fn submit_group_change<P: BackendServices>(
     context: &HandlerContext<P>,
     group: GroupId,
-    call: ApiRequest,
+    request: ApiRequest,
     action: &str,
     change: GroupChange,
 ) -> Result<Response, Problem> {
-    let key = IdempotencyKey::from_required_header(&call.headers)?;
-    reject_preconditions(&call.headers)?;
-    let operator = context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    let key = IdempotencyKey::from_required_header(&request.headers)?;
+    reject_preconditions(&request.headers)?;
+    let operator = context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let scope = key.into_scope(operator.role.principal(), format!("POST /v1/groups/{group}/{action}"));
     let shard = context.shard_of(&ProductId::from(&group));
     let command = Command::ChangeGroup(ChangeGroup { group: group.clone(), change });
-    let output =
-        context.submit(shard, command, Some(scope), call.deadline).await.map_err(add_group_detail)?;
+    let output = context
+        .submit(shard, command, Some(scope), request.deadline)
+        .await
+        .map_err(explain_group_change_error)?;
     let ShardResponse::Group(GroupSummary { product_count, has_lanes, changed_count, skipped_count }) =
         output.response
     else {
@@ -87,7 +89,7 @@ async fn submit_group_change<P: BackendServices>(
     };
     // A product's stock can be split into lanes, one per shard. Wait until every lane has applied the change.
     if *has_lanes {
-        context.sync_group_lanes(&call.headers, &group, call.deadline).await?;
+        context.sync_group_lanes(&request.headers, &group, request.deadline).await?;
     }
     let response = json_response(
         StatusCode::OK,
@@ -121,7 +123,7 @@ pub(super) fn explain_group_not_found(problem: Problem) -> Problem {
     }
 }
 
-fn add_group_detail(problem: Problem) -> Problem {
+fn explain_group_change_error(problem: Problem) -> Problem {
     match problem.code() {
         ErrorCode::InvalidRequest => problem.with_detail(
             "a product of this group would close before it opens; send a `closes_at` after `opens_at`, or \

@@ -74,11 +74,11 @@ fn query_parameters() -> [Parameter; 9] {
         ("encoding", text(), "The text encoding, such as `windows-1250`, if the detected one is wrong."),
         ("sheet", text(), "The worksheet to read, if several have products."),
     ]
-    .map(|(name, schema, description)| parameters::query(name, schema, description))
+    .map(|(name, schema, description)| parameters::optional_query_parameter(name, schema, description))
 }
 
-fn parse_options(call: &ApiRequest) -> Result<ImportOptions, Problem> {
-    let query = call.parse_query(&[
+fn parse_options(request: &ApiRequest) -> Result<ImportOptions, Problem> {
+    let query = request.parse_query(&[
         "currency",
         "payment",
         "stock",
@@ -107,26 +107,26 @@ fn parse_options(call: &ApiRequest) -> Result<ImportOptions, Problem> {
 
 async fn preview_import<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let options = parse_options(&call)?;
+    let options = parse_options(&request)?;
     // Unlike other routes, this one authorizes before reading the body, because the body is large.
-    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
-    let permit = with_deadline(call.deadline, Arc::clone(&context.import_permit).acquire_owned()).await;
+    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let permit = with_deadline(request.deadline, Arc::clone(&context.import_permit).acquire_owned()).await;
     let permit = permit.and_then(Result::ok).ok_or_else(|| {
         Problem::from(SubmitError::Overloaded)
             .with_detail("this node is previewing another file; try again shortly")
     })?;
-    call.deadline = Instant::now() + UPLOAD_TIMEOUT;
-    let file = call.raw_body(FILE_BYTES_MAX).await.map_err(|problem| match problem.http_status() {
-        StatusCode::PAYLOAD_TOO_LARGE => {
-            problem.with_detail("the file is larger than 16 MiB; split it, or use `flashsale product import`")
-        }
-        _ => problem,
-    })?;
+    request.deadline = Instant::now() + UPLOAD_TIMEOUT;
+    let file =
+        request.read_raw_body(FILE_BYTES_MAX).await.map_err(|problem| match problem.http_status() {
+            StatusCode::PAYLOAD_TOO_LARGE => problem
+                .with_detail("the file is larger than 16 MiB; split it, or use `flashsale product import`"),
+            _ => problem,
+        })?;
     // Bring the product cache up to date. A stale cache could miss a SKU, and the import would then create a
     // duplicate product.
-    context.catch_up(&call.headers, None, Instant::now() + context.request_timeout).await?;
+    context.catch_up(&request.headers, None, Instant::now() + context.request_timeout).await?;
     let planning = tokio::task::spawn_blocking(move || {
         // Planning continues even if the client disconnects, so this thread must hold the permit that limits
         // the node to one preview at a time.

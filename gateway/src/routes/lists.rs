@@ -29,8 +29,13 @@ use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
 use crate::view::{OrderJson, ReservationJson};
 
 pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
-    let buyer_parameter =
-        || parameters::query("buyer_id", schemas::buyer_id(), "Only return this buyer's objects.");
+    let buyer_parameter = || {
+        parameters::optional_query_parameter(
+            "buyer_id",
+            schemas::buyer_id(),
+            "Only return this buyer's objects.",
+        )
+    };
     get(
         "/v1/products/{id}/reservations",
         "list_reservations_of_product",
@@ -135,37 +140,37 @@ impl ListItem for OrderView {
 /// header, lists those of all buyers.
 pub(super) async fn list_for_buyer<T: ListItem, P: BackendServices>(
     State(context): State<HandlerContext<P>>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let query = call.parse_query(&["limit", "after", "status", "reference", "group", "consistent"])?;
+    let query = request.parse_query(&["limit", "after", "status", "reference", "group", "consistent"])?;
     let (limit, after, status) = (query.limit()?, query.after_cursor()?, query.status()?);
     let (reference, consistent) = (query.reference()?, query.wants_consistent_read()?);
     let group = query.group()?;
-    let ReadPermission { buyer, audience } = context.authenticator.authorize_reader(&call.headers)?;
+    let ReadPermission { buyer, audience } = context.authenticator.authorize_read(&request.headers)?;
     if consistent {
-        context.catch_up(&call.headers, group.as_ref().map(ProductId::from), call.deadline).await?;
+        context.catch_up(&request.headers, group.as_ref().map(ProductId::from), request.deadline).await?;
     }
     let filter = ListFilter { product: None, group, reference, buyer, status };
-    page_response::<T, P>(&context, call.deadline, filter, after, limit, audience).await
+    page_response::<T, P>(&context, request.deadline, filter, after, limit, audience).await
 }
 
 /// Lists a product's reservations or orders.
 async fn list_for_product<T: ListItem, P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(product): PathId<ProductId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let query = call.parse_query(&["limit", "after", "status", "buyer_id", "reference", "consistent"])?;
+    let query = request.parse_query(&["limit", "after", "status", "buyer_id", "reference", "consistent"])?;
     let (limit, after, status, buyer) =
         (query.limit()?, query.after_cursor()?, query.status()?, query.buyer()?);
     let (reference, consistent) = (query.reference()?, query.wants_consistent_read()?);
-    context.authenticator.authorize_role(&call.headers, Role::Viewer)?;
-    products::check_exists(&context, &product, call.deadline).await?;
+    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+    products::check_exists(&context, &product, request.deadline).await?;
     if consistent {
-        context.catch_up(&call.headers, Some(product.clone()), call.deadline).await?;
+        context.catch_up(&request.headers, Some(product.clone()), request.deadline).await?;
     }
     let filter = ListFilter { product: Some(product), group: None, reference, buyer, status };
-    page_response::<T, P>(&context, call.deadline, filter, after, limit, ResponseAudience::Observer).await
+    page_response::<T, P>(&context, request.deadline, filter, after, limit, ResponseAudience::Observer).await
 }
 
 async fn page_response<T: ListItem, P: BackendServices>(

@@ -50,7 +50,8 @@ use crate::backend::BackendServices;
 use crate::context::HandlerContext;
 
 /// The paths that accept requests to reserve or purchase units.
-pub(crate) const ATTEMPT_PATHS: [&str; 3] = [reservations::CREATE_PATH, purchases::CREATE_PATH, batch::PATH];
+pub(crate) const RESERVE_AND_PURCHASE_PATHS: [&str; 3] =
+    [reservations::CREATE_PATH, purchases::CREATE_PURCHASE_PATH, batch::PATH];
 
 /// Builds the router for a set of routes. The sections of the OpenAPI document are declared in the same order
 /// as in `docs/api.md`.

@@ -79,11 +79,11 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 async fn get_order<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(id): PathId<OrderId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let buyer = context.authenticator.authorize_reader(&call.headers)?.buyer;
+    let buyer = context.authenticator.authorize_read(&request.headers)?.buyer;
     let shard = context.check_shard_exists(id.shard())?;
-    let response = context.query(shard, Query::Order(id, buyer), call.deadline).await?;
+    let response = context.query(shard, Query::Order(id, buyer), request.deadline).await?;
     let ShardResponse::Order(order) = response else { return Err(Problem::unexpected_response(&response)) };
     Ok(json_response(StatusCode::OK, &OrderJson::from(&*order)))
 }
@@ -91,15 +91,16 @@ async fn get_order<P: BackendServices>(
 async fn create_refund<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(order): PathId<OrderId>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let (amount, restock) = call.parse_body::<RefundBody>().await?.validate()?;
-    let key = IdempotencyKey::from_required_header(&call.headers)?;
-    let operator = context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    let (amount, restock) = request.parse_body::<RefundBody>().await?.validate()?;
+    let key = IdempotencyKey::from_required_header(&request.headers)?;
+    let operator = context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let shard = context.check_shard_exists(order.shard())?;
-    let scope = key.into_scope(operator.role.principal(), format!("POST /v1/orders/{order}/refunds"));
+    let idempotency_scope =
+        key.into_scope(operator.role.principal(), format!("POST /v1/orders/{order}/refunds"));
     let command = Command::Refund(Refund { id: ids::new_refund_id(shard), order, amount, restock });
-    let output = context.submit_for_order(shard, command, Some(scope), call.deadline).await?;
+    let output = context.submit_for_order(shard, command, Some(idempotency_scope), request.deadline).await?;
     let ShardResponse::Refund(refund) = output.response else {
         return Err(Problem::unexpected_response(&output.response));
     };
@@ -111,14 +112,14 @@ async fn create_refund<P: BackendServices>(
 async fn list_refunds<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(order): PathId<OrderId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let query = call.parse_query(&["limit", "after"])?;
+    let query = request.parse_query(&["limit", "after"])?;
     let (limit, after) = (query.limit()?, query.after_cursor()?);
-    context.authenticator.authorize_role(&call.headers, Role::Viewer)?;
+    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
     // Request one extra refund to find out whether there is another page.
     let query = Query::Refunds { order, after, limit: u8::try_from(limit + 1).unwrap_or(u8::MAX) };
-    let response = context.query(context.check_shard_exists(order.shard())?, query, call.deadline).await?;
+    let response = context.query(context.check_shard_exists(order.shard())?, query, request.deadline).await?;
     let ShardResponse::Refunds(mut refunds) = response else {
         return Err(Problem::unexpected_response(&response));
     };
@@ -134,11 +135,11 @@ async fn list_refunds<P: BackendServices>(
 async fn get_refund<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(id): PathId<RefundId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&call.headers, Role::Viewer)?;
+    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
     let shard = context.check_shard_exists(id.shard())?;
-    let response = context.query(shard, Query::Refund(id), call.deadline).await?;
+    let response = context.query(shard, Query::Refund(id), request.deadline).await?;
     let ShardResponse::Refund(refund) = response else { return Err(Problem::unexpected_response(&response)) };
     Ok(json_response(StatusCode::OK, &RefundJson::from(&*refund)))
 }
@@ -146,15 +147,16 @@ async fn get_refund<P: BackendServices>(
 async fn create_return<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(order): PathId<OrderId>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let quantity = call.parse_body::<ReturnBody>().await?.validate()?;
-    let key = IdempotencyKey::from_required_header(&call.headers)?;
-    let operator = context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    let quantity = request.parse_body::<ReturnBody>().await?.validate()?;
+    let key = IdempotencyKey::from_required_header(&request.headers)?;
+    let operator = context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let shard = context.check_shard_exists(order.shard())?;
-    let scope = key.into_scope(operator.role.principal(), format!("POST /v1/orders/{order}/returns"));
+    let idempotency_scope =
+        key.into_scope(operator.role.principal(), format!("POST /v1/orders/{order}/returns"));
     let command = Command::ReturnUnits(ReturnUnits { id: ids::new_return_id(shard), order, quantity });
-    let output = context.submit_for_order(shard, command, Some(scope), call.deadline).await?;
+    let output = context.submit_for_order(shard, command, Some(idempotency_scope), request.deadline).await?;
     let ShardResponse::Return(returned) = output.response else {
         return Err(Problem::unexpected_response(&output.response));
     };
@@ -169,13 +171,13 @@ async fn create_return<P: BackendServices>(
 async fn sync_order<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(id): PathId<OrderId>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    call.expect_empty_body().await?;
-    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    request.expect_empty_body().await?;
+    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let shard = context.check_shard_exists(id.shard())?;
     let response =
-        context.submit_for_order(shard, Command::SyncOrder(id), None, call.deadline).await?.response;
+        context.submit_for_order(shard, Command::SyncOrder(id), None, request.deadline).await?.response;
     let ShardResponse::Order(order) = response else { return Err(Problem::unexpected_response(&response)) };
     Ok(json_response(StatusCode::ACCEPTED, &OrderJson::from(&*order)))
 }

@@ -78,9 +78,9 @@ impl ResponseObject for PaymentConfigJson<'_> {}
 
 async fn get_payment_config<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let buyer = context.authenticator.authorize_buyer(&call.headers)?;
+    let buyer = context.authenticator.authorize_buyer(&request.headers)?;
     let account = account_for(&context, &buyer)?;
     let body = PaymentConfigJson { account: &account.name, publishable_key: &account.publishable_key };
     Ok(json_response(StatusCode::OK, &body))
@@ -89,17 +89,17 @@ async fn get_payment_config<P: BackendServices>(
 async fn pay_reservation<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(reservation): PathId<ReservationId>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let card = call.parse_body::<PaymentDetailsBody>().await?.validate()?;
-    let key = IdempotencyKey::from_required_header(&call.headers)?;
-    let buyer = context.authenticator.authorize_buyer(&call.headers)?;
+    let card = request.parse_body::<PaymentDetailsBody>().await?.validate()?;
+    let key = IdempotencyKey::from_required_header(&request.headers)?;
+    let buyer = context.authenticator.authorize_buyer(&request.headers)?;
     let shard = context.check_shard_exists(reservation.shard())?;
-    let params = payment_params(&context, &call.headers, &buyer, card)?;
+    let params = payment_params(&context, &request.headers, &buyer, card)?;
     let scope = key.into_scope(&buyer, format!("POST /v1/reservations/{reservation}/payment"));
     let order = ids::new_order_id(shard);
     let command = Command::Pay(Box::new(Pay { reservation, buyer: Some(buyer), order, params }));
-    let output = context.submit(shard, command, Some(scope), call.deadline).await?;
+    let output = context.submit(shard, command, Some(scope), request.deadline).await?;
     let reservation = responses::expect_reservation(output.response)?;
     add_reservation_id_to_span(&reservation.id);
     let response = responses::reservation_response(
@@ -116,17 +116,17 @@ async fn pay_reservation<P: BackendServices>(
 async fn abandon_payment<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(reservation): PathId<ReservationId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let key = IdempotencyKey::from_optional_header(&call.headers)?;
-    let requester = BuyerOrShop::authorize(&context, &call.headers)?;
+    let key = IdempotencyKey::from_optional_header(&request.headers)?;
+    let requester = BuyerOrShop::authorize(&context, &request.headers)?;
     let shard = context.check_shard_exists(reservation.shard())?;
     if !context.backend.payments().is_configured() {
         return Err(no_provider_problem());
     }
     let scope = requester.idempotency_scope(key, format!("DELETE /v1/reservations/{reservation}/payment"));
     let command = Command::AbandonPayment(AbandonPayment { reservation, buyer: requester.buyer.clone() });
-    let output = context.submit(shard, command, scope, call.deadline).await?;
+    let output = context.submit(shard, command, scope, request.deadline).await?;
     let reservation = responses::expect_reservation(output.response)?;
     let response = responses::reservation_response(
         StatusCode::ACCEPTED,

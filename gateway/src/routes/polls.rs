@@ -32,8 +32,8 @@ pub(crate) fn is_public_download<B>(request: &Request<B>) -> bool {
 /// Returns whether waiting buyers poll `path`. A path with a malformed id does not match, so the ordinary
 /// rate limits apply to it.
 pub(crate) fn is_polled_path(path: &str) -> bool {
-    let shop_stock = || path.strip_prefix("/v1/shop/")?.strip_suffix("/stock");
-    if let Some(group) = path.strip_prefix("/shop/").or_else(shop_stock) {
+    let group_in_stock_path = || path.strip_prefix("/v1/shop/")?.strip_suffix("/stock");
+    if let Some(group) = path.strip_prefix("/shop/").or_else(group_in_stock_path) {
         return group.parse::<GroupId>().is_ok();
     }
     let split = |prefix| path.strip_prefix(prefix).and_then(|rest| rest.split_once('/'));
@@ -50,32 +50,37 @@ pub(crate) fn is_polled_path(path: &str) -> bool {
 pub(super) async fn read_entry<P: BackendServices>(
     context: &HandlerContext<P>,
     list: WaitingListName,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Box<EntryView>, Problem> {
-    let buyer = authorize_poll(context, &call)?;
+    let buyer = authorize_poll(context, &request)?;
     context.limiter.poll_limits.admit(&buyer)?;
     let shard = shard_of_list(context, &list);
-    let response =
-        query_replica_or_leader(context, shard, Query::Entry(list, buyer), call.client_ip, call.deadline)
-            .await;
+    let response = query_replica_or_leader(
+        context,
+        shard,
+        Query::Entry(list, buyer),
+        request.client_ip,
+        request.deadline,
+    )
+    .await;
     responses::expect_entry(response.map_err(explain_entry_not_found)?)
 }
 
 /// Authenticates the polling buyer. If the client's IP address has sent too many invalid credentials, a
 /// request that needs a JWT signature check is refused. Other requests from that address are still served.
-fn authorize_poll<P>(context: &HandlerContext<P>, call: &ApiRequest) -> Result<BuyerId, Problem> {
-    let polls = &context.limiter.poll_limits;
-    let wait_secs = polls.wait_secs(call.client_ip, PollFailure::InvalidCredentials);
-    if let Some(secs) = wait_secs.filter(|_| context.authenticator.needs_signature_check(&call.headers)) {
-        return Err(polls.refusal_problem(secs));
+fn authorize_poll<P>(context: &HandlerContext<P>, request: &ApiRequest) -> Result<BuyerId, Problem> {
+    let poll_limits = &context.limiter.poll_limits;
+    let wait_secs = poll_limits.wait_secs(request.client_ip, PollFailure::InvalidCredentials);
+    if let Some(secs) = wait_secs.filter(|_| context.authenticator.needs_signature_check(&request.headers)) {
+        return Err(poll_limits.refusal_problem(secs));
     }
-    context.authenticator.authorize_buyer(&call.headers).map_err(|problem| match wait_secs {
+    context.authenticator.authorize_buyer(&request.headers).map_err(|problem| match wait_secs {
         // Do not count an already verified JWT as a failure. JWTs expire while their buyers wait, and
         // resending such a JWT costs no signature check.
-        _ if context.authenticator.has_verified_jwt(&call.headers) => problem,
-        Some(secs) => polls.refusal_problem(secs),
+        _ if context.authenticator.has_verified_jwt(&request.headers) => problem,
+        Some(secs) => poll_limits.refusal_problem(secs),
         None => {
-            polls.record_failure(call.client_ip, PollFailure::InvalidCredentials);
+            poll_limits.record_failure(request.client_ip, PollFailure::InvalidCredentials);
             problem
         }
     })
@@ -87,16 +92,17 @@ async fn query_replica_or_leader<P: BackendServices>(
     context: &HandlerContext<P>,
     shard: ShardId,
     query: Query,
-    client: Option<IpAddr>,
+    client_ip: Option<IpAddr>,
     deadline: Instant,
 ) -> Result<ShardResponse, Problem> {
-    let local =
+    let local_result =
         with_deadline(deadline, context.backend.waiting_lists().local_query(shard, query.clone())).await;
-    match local.flatten() {
+    match local_result.flatten() {
         Some(Ok(response)) => Ok(response),
         // Boxed, so that this rare case does not enlarge the future of other polls.
         other => {
-            Box::pin(query_leader(context, shard, query, client, deadline, other.and_then(Result::err))).await
+            Box::pin(query_leader(context, shard, query, client_ip, deadline, other.and_then(Result::err)))
+                .await
         }
     }
 }
@@ -105,23 +111,23 @@ async fn query_leader<P: BackendServices>(
     context: &HandlerContext<P>,
     shard: ShardId,
     query: Query,
-    client: Option<IpAddr>,
+    client_ip: Option<IpAddr>,
     deadline: Instant,
     local_refusal: Option<Refusal>,
 ) -> Result<ShardResponse, Problem> {
-    let polls = &context.limiter.poll_limits;
-    if let Some(secs) = polls.wait_secs(client, PollFailure::NotFound) {
+    let poll_limits = &context.limiter.poll_limits;
+    if let Some(secs) = poll_limits.wait_secs(client_ip, PollFailure::NotFound) {
         // A conflict means that the product group has switched to another way of selling (open sale, queue or
         // lottery draw). Return it instead of the rate limit error, so that every buyer at this IP address
         // learns of the switch.
         let conflict = local_refusal.filter(|refusal| matches!(refusal, Refusal::Conflict(_)));
-        return Err(conflict.map_or_else(|| polls.refusal_problem(secs), Problem::from));
+        return Err(conflict.map_or_else(|| poll_limits.refusal_problem(secs), Problem::from));
     }
     context.limiter.check_shard_capacity(shard, || context.backend.inventory().queue_delay(shard))?;
-    let _permit = polls.acquire_leader_query(shard)?;
+    let _permit = poll_limits.acquire_leader_query(shard)?;
     context.query(shard, query, deadline).await.inspect_err(|problem| {
         if matches!(problem.code(), ErrorCode::NotFound | ErrorCode::Conflict) {
-            polls.record_failure(client, PollFailure::NotFound);
+            poll_limits.record_failure(client_ip, PollFailure::NotFound);
         }
     })
 }

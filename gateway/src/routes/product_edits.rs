@@ -39,8 +39,8 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
              `metadata`, `paused`, `waitlist` and `offer_seconds` are kept. `stock` is the initial stock.",
         )
         .parameters([
-            parameters::if_match(),
-            parameters::header(
+            parameters::if_match_header(),
+            parameters::optional_header(
                 "If-None-Match",
                 schemas::etag_wildcard(),
                 "Set to `*` to create the product only if it does not exist.",
@@ -55,7 +55,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
         .register(table, RouteCategory::Operator, put_product);
     patch("/v1/products/{id}", "update_product", "Update a product")
         .requires_auth(AuthRequirement::Role(Role::Admin))
-        .parameters([parameters::if_match()])
+        .parameters([parameters::if_match_header()])
         .request_body::<ProductPatch>()
         .json_response::<ProductJson<'_>>(
             200,
@@ -69,7 +69,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
         post(path, id, summary)
             .requires_auth(AuthRequirement::Role(Role::Admin))
             .requires_idempotency_key()
-            .parameters([parameters::if_match()])
+            .parameters([parameters::if_match_header()])
             .requires_empty_body()
             .json_response::<ProductJson<'_>>(200, "Returns the updated product.")
             .response_headers(&[ETAG_HEADER_DOC, REPLAYED_HEADER_DOC])
@@ -101,10 +101,10 @@ async fn put_product<P: BackendServices>(
     mut call: ApiRequest,
 ) -> Result<Response, Problem> {
     raise_body_limit_for_admin(&context.authenticator, &mut call);
-    check_addressable(&id)?;
-    let form = call.parse_body::<ProductBody>().await?.check_id(&id)?;
-    let revision = form.revision;
-    let input = form.validate()?;
+    check_id_usable_in_url(&id)?;
+    let body = call.parse_body::<ProductBody>().await?.check_id(&id)?;
+    let revision = body.revision;
+    let input = body.validate()?;
     let precondition = match (Precondition::from_headers(&call.headers)?, revision) {
         // A body with a `revision` was copied from an earlier response. Require that revision, so that the
         // request cannot undo later edits.
@@ -114,19 +114,19 @@ async fn put_product<P: BackendServices>(
     context.authenticator.authorize_role(&call.headers, Role::Admin)?;
     context.check_lane_count(input.terms.lane_count)?;
     price_limits::check_chargeable(context.backend.payments(), &input.terms)?;
-    let (stock, lanes) = (input.terms.stock, input.terms.lane_count);
+    let (stock, lane_count) = (input.terms.stock, input.terms.lane_count);
     let result = if input.has_only_terms() || precondition == Precondition::MustNotExist {
         let if_revision = required_revision(&context, &id, call.deadline, &precondition).await?;
         context
             .submit_product_edit(&id, build_command(&id, input, None, if_revision), None, call.deadline)
             .await
     } else {
-        compare_and_swap(&context, &id, &precondition, call.deadline, |_| Ok(input.clone())).await
+        compare_and_swap_product(&context, &id, &precondition, call.deadline, |_| Ok(input.clone())).await
     };
     match result {
         Err(problem) if problem.code() == ErrorCode::Conflict && problem.has_current_status() => {
             let stored = context.read_lane(&id, 0, call.deadline).await?;
-            Err(explain_conflict(problem, stored.as_deref(), stock, lanes))
+            Err(explain_conflict(problem, stored.as_deref(), stock, lane_count))
         }
         result => saved_product_response(result?, &context.stream_url_signer()),
     }
@@ -150,7 +150,7 @@ async fn update_product<P: BackendServices>(
         }
         Ok(input)
     };
-    let output = compare_and_swap(&context, &id, &precondition, call.deadline, edit).await?;
+    let output = compare_and_swap_product(&context, &id, &precondition, call.deadline, edit).await?;
     saved_product_response(output, &context.stream_url_signer())
 }
 
@@ -197,7 +197,7 @@ fn raise_body_limit_for_admin(authenticator: &Authenticator, call: &mut ApiReque
 ///
 /// `edit` runs here because its result must be checked against the payment provider's price limits, and the
 /// shard's state machine does not know those limits.
-async fn compare_and_swap<P: BackendServices>(
+async fn compare_and_swap_product<P: BackendServices>(
     context: &HandlerContext<P>,
     id: &ProductId,
     precondition: &Precondition,
@@ -270,7 +270,7 @@ pub(super) async fn required_revision<P: BackendServices>(
 
 /// Rejects the ids `.` and `..`. Clients remove them from URL paths (RFC 3986, section 5.2.4), so such a
 /// product would be unreachable.
-fn check_addressable(id: &ProductId) -> Result<(), Problem> {
+fn check_id_usable_in_url(id: &ProductId) -> Result<(), Problem> {
     match &**id {
         "." | ".." => Err(Problem::invalid_field(
             "product id",
@@ -282,11 +282,11 @@ fn check_addressable(id: &ProductId) -> Result<(), Problem> {
 
 /// Rewrites the message of a `PUT` conflict to name the immutable field that the request tried to change. The
 /// original message blames the product's status, which is correct only if that is `Archived` or `Frozen`.
-fn explain_conflict(problem: Problem, stored: Option<&ProductView>, stock: u64, lanes: u16) -> Problem {
+fn explain_conflict(problem: Problem, stored: Option<&ProductView>, stock: u64, lane_count: u16) -> Problem {
     let is_editable =
         |stored: &&ProductView| !matches!(stored.status, ProductStatus::Archived | ProductStatus::Frozen);
     match stored.filter(is_editable) {
-        Some(ProductView { id, terms, .. }) if terms.lane_count != lanes => problem.with_detail(format!(
+        Some(ProductView { id, terms, .. }) if terms.lane_count != lane_count => problem.with_detail(format!(
             "`lanes` cannot be changed, and {id} has {0}; repeat that number in the request, or pass `--lanes {0}` \
              to `flashsale product put`",
             terms.lane_count

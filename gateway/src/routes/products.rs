@@ -28,7 +28,11 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     get("/v1/products", "list_products", "List products, sorted by ID")
         .requires_auth(AuthRequirement::CatalogReader)
         .parameters([
-            parameters::query("sku", schemas::external_id(), "Only return products with this exact SKU."),
+            parameters::optional_query_parameter(
+                "sku",
+                schemas::external_id(),
+                "Only return products with this exact SKU.",
+            ),
             parameters::group_filter(),
             parameters::consistent_flag(),
         ])

@@ -22,10 +22,10 @@ use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
 use crate::view::ReservationJson;
 
-pub(super) const CREATE_PATH: &str = "/v1/products/{id}/purchases";
+pub(super) const CREATE_PURCHASE_PATH: &str = "/v1/products/{id}/purchases";
 
 pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
-    attempts::attempt_operation(CREATE_PATH, "purchase", "Reserve and pay in one request")
+    attempts::attempt_operation(CREATE_PURCHASE_PATH, "purchase", "Reserve and pay in one request")
         .description(
             "If the product's `payment` is `provider`, `payment_method` or `confirmation_token` is \
              required and the payment continues after the response. Poll or stream the reservation \
@@ -47,13 +47,13 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 async fn create_purchase<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(product): PathId<ProductId>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Response {
-    let buyer = context.authenticator.authorize_buyer(&call.headers);
-    let shard = context.shard_of_attempt(&product, buyer.as_ref().ok());
-    match AdmittedAttempt::admit(&context, shard, buyer.as_ref().ok(), call.client_ip) {
+    let buyer = context.authenticator.authorize_buyer(&request.headers);
+    let shard = context.shard_for_reservation(&product, buyer.as_ref().ok());
+    match AdmittedAttempt::admit(&context, shard, buyer.as_ref().ok(), request.client_ip) {
         Ok(admission) => {
-            let result = submit_purchase(&context, product, buyer, &mut call, &admission).await;
+            let result = submit_purchase(&context, product, buyer, &mut request, &admission).await;
             admission.respond_with_quota_headers(record_and_respond(&context, result))
         }
         Err(problem) => record_and_respond(&context, Err(problem)).into_response(),
@@ -64,20 +64,25 @@ async fn submit_purchase<P: BackendServices>(
     context: &HandlerContext<P>,
     product: ProductId,
     buyer: Result<BuyerId, Problem>,
-    call: &mut ApiRequest,
+    request: &mut ApiRequest,
     admission: &AdmittedAttempt<'_>,
 ) -> Result<CommandOutput, Problem> {
-    let (fields, card) = call.parse_body::<PurchaseBody>().await?.validate()?;
-    let key = IdempotencyKey::from_required_header(&call.headers)?;
+    let (fields, card) = request.parse_body::<PurchaseBody>().await?.validate()?;
+    let key = IdempotencyKey::from_required_header(&request.headers)?;
     let buyer = buyer?;
-    let kind = attempt_kind(context, &call.headers, &product, &buyer, card)?;
-    let scope = ChallengeScope { route: CREATE_PATH, buyer: &buyer, product: &product, key: &key };
+    let kind = attempt_kind(context, &request.headers, &product, &buyer, card)?;
+    let scope = ChallengeScope {
+        route: CREATE_PURCHASE_PATH,
+        buyer: &buyer,
+        product: &product,
+        idempotency_key: &key,
+    };
     context
         .challenge_enforcer
-        .enforce(context.backend.inventory(), &call.headers, scope, admission.suspicion_level)
+        .enforce(context.backend.inventory(), &request.headers, scope, admission.suspicion_level)
         .await?;
     let attempt = ReservationAttempt { shard: admission.shard, product, buyer, fields, kind };
-    submit_attempt(context, attempt, key, call.deadline).await
+    submit_attempt(context, attempt, key, request.deadline).await
 }
 
 /// Decides whether the purchase starts a payment. The card is ignored if the product needs no payment or no

@@ -17,10 +17,10 @@ use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
 use crate::view::QueuePlaceJson;
 
-pub(super) const PATH: &str = "/v1/groups/{group}/queue";
+pub(super) const QUEUE_PATH: &str = "/v1/groups/{group}/queue";
 
 pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
-    join_operation(PATH, "join_queue", "Join a queue")
+    join_operation(QUEUE_PATH, "join_queue", "Join a queue")
         .description(
             "A buyer has one place, and joining again returns it. A buyer whose admission expired gets a new \
              place at the back.",
@@ -28,13 +28,13 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
         .requires_empty_body()
         .json_response::<QueuePlaceJson<'_>>(200, "Returns the buyer's place.")
         .register(table, RouteCategory::Shop, join_queue);
-    get(PATH, "get_place", "Retrieve a place in a queue")
+    get(QUEUE_PATH, "get_place", "Retrieve a place in a queue")
         .requires_auth(AuthRequirement::Buyer)
         .description("Poll again after `poll_after_seconds`, and reserve when `status` is `admitted`.")
         .json_response::<QueuePlaceJson<'_>>(200, "Returns the buyer's place.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Shop, get_place);
-    delete(PATH, "leave_queue", "Leave a queue")
+    delete(QUEUE_PATH, "leave_queue", "Leave a queue")
         .requires_auth(AuthRequirement::Buyer)
         .response(204, OpenApiResponse::new("The place is removed, and its slot is free."))
         .error_codes(&[ErrorCode::Conflict])
@@ -45,12 +45,14 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 pub(super) async fn join_queue<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let join = AdmittedJoin::admit(&context, context.shard_of(&ProductId::from(&group)), &call)?;
-    let request = call.expect_empty_body().await.map(|()| JoinRequest::Queue(group.clone()));
+    let join = AdmittedJoin::admit(&context, context.shard_of(&ProductId::from(&group)), &request)?;
+    let join_request = request.expect_empty_body().await.map(|()| JoinRequest::Queue(group.clone()));
     Ok(join
-        .submit_and_respond(request, &mut call, |entry| entry_response(QueuePlaceJson::new(&group, entry)))
+        .submit_and_respond(join_request, &mut request, |entry| {
+            entry_response(QueuePlaceJson::new(&group, entry))
+        })
         .await)
 }
 
@@ -58,16 +60,16 @@ pub(super) async fn join_queue<P: BackendServices>(
 pub(super) async fn get_place<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let entry = polls::read_entry(&context, WaitingListName::Queue(group.clone()), call).await?;
+    let entry = polls::read_entry(&context, WaitingListName::Queue(group.clone()), request).await?;
     entry_response(QueuePlaceJson::new(&group, &entry))
 }
 
 async fn leave_queue<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    waiting_list_entries::remove_own_entry(&context, WaitingListName::Queue(group), call).await
+    waiting_list_entries::remove_own_entry(&context, WaitingListName::Queue(group), request).await
 }

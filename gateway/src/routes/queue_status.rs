@@ -42,20 +42,21 @@ impl ResponseObject for QueueStatusJson<'_> {}
 async fn get_queue_status<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let access = context.public_group_status(&group, call.deadline).await.map_err(explain_group_not_found)?;
-    Ok(cacheable_json_response(access.queue_status.clone(), CACHE_FOR_A_SECOND))
+    let group_status =
+        context.public_group_status(&group, request.deadline).await.map_err(explain_group_not_found)?;
+    Ok(cacheable_json_response(group_status.queue_status_json.clone(), CACHE_FOR_A_SECOND))
 }
 
 async fn stream_queue_status<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let slot = acquire_stream_slot(&context, &call, StreamKind::Queue)?;
+    let slot = acquire_stream_slot(&context, &request, StreamKind::Queue)?;
     let mut source =
-        QueueEventSource::open(&context, group, call.deadline).await.map_err(explain_group_not_found)?;
+        QueueEventSource::open(&context, group, request.deadline).await.map_err(explain_group_not_found)?;
     let first_event = source.latest_event();
     Ok(SseSubscriber::new(slot, source, &first_event, None).into_response())
 }

@@ -69,8 +69,9 @@ async fn update_reservation<P: BackendServices>(
             // A solved anti-bot challenge is valid for one idempotency key, but this route's key is optional.
             // Derive a key that includes the reservation and quantity, so that a solution covers only this
             // change.
-            let key = &IdempotencyKey::derive_for_request(&format!("{reservation} {quantity}"), key.as_ref());
-            let scope = ChallengeScope { route: PATH, buyer, product: &hold.product, key };
+            let idempotency_key =
+                &IdempotencyKey::derive_for_request(&format!("{reservation} {quantity}"), key.as_ref());
+            let scope = ChallengeScope { route: PATH, buyer, product: &hold.product, idempotency_key };
             let inventory = context.backend.inventory();
             context.challenge_enforcer.enforce(inventory, headers, scope, admission.suspicion_level).await?;
         }

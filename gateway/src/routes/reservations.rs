@@ -83,14 +83,14 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 pub(super) fn create_reservation<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(product): PathId<ProductId>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> impl Future<Output = Response> {
     async move {
-        let buyer = context.authenticator.authorize_buyer(&call.headers);
-        let shard = context.shard_of_attempt(&product, buyer.as_ref().ok());
-        match AdmittedAttempt::admit(&context, shard, buyer.as_ref().ok(), call.client_ip) {
+        let buyer = context.authenticator.authorize_buyer(&request.headers);
+        let shard = context.shard_for_reservation(&product, buyer.as_ref().ok());
+        match AdmittedAttempt::admit(&context, shard, buyer.as_ref().ok(), request.client_ip) {
             Ok(admission) => {
-                let result = submit_reservation(&context, product, buyer, &mut call, &admission).await;
+                let result = submit_reservation(&context, product, buyer, &mut request, &admission).await;
                 admission.respond_with_quota_headers(record_and_respond(&context, result))
             }
             Err(problem) => record_and_respond(&context, Err(problem)).into_response(),
@@ -102,36 +102,38 @@ async fn submit_reservation<P: BackendServices>(
     context: &HandlerContext<P>,
     product: ProductId,
     buyer: Result<BuyerId, Problem>,
-    call: &mut ApiRequest,
+    request: &mut ApiRequest,
     admission: &AdmittedAttempt<'_>,
 ) -> Result<CommandOutput, Problem> {
-    let fields = call.parse_body::<ReservationBody>().await?.validate()?;
-    let key = IdempotencyKey::from_required_header(&call.headers)?;
+    let fields = request.parse_body::<ReservationBody>().await?.validate()?;
+    let key = IdempotencyKey::from_required_header(&request.headers)?;
     let buyer = buyer?;
-    let scope = ChallengeScope { route: CREATE_PATH, buyer: &buyer, product: &product, key: &key };
+    let scope =
+        ChallengeScope { route: CREATE_PATH, buyer: &buyer, product: &product, idempotency_key: &key };
     context
         .challenge_enforcer
-        .enforce(context.backend.inventory(), &call.headers, scope, admission.suspicion_level)
+        .enforce(context.backend.inventory(), &request.headers, scope, admission.suspicion_level)
         .await?;
     let attempt =
         ReservationAttempt { shard: admission.shard, product, buyer, fields, kind: AttemptKind::Hold };
-    submit_attempt(context, attempt, key, call.deadline).await
+    submit_attempt(context, attempt, key, request.deadline).await
 }
 
 /// Returns a reservation, read linearizably.
 async fn get_reservation<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(id): PathId<ReservationId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let reader = context.authenticator.authorize_reader(&call.headers)?;
+    let read_permission = context.authenticator.authorize_read(&request.headers)?;
     let shard = context.check_shard_exists(id.shard())?;
-    let response = context.query(shard, Query::Reservation(id, reader.buyer), call.deadline).await?;
+    let response =
+        context.query(shard, Query::Reservation(id, read_permission.buyer), request.deadline).await?;
     let reservation = responses::expect_reservation(response)?;
     Ok(responses::reservation_response(
         StatusCode::OK,
         &reservation,
-        reader.audience,
+        read_permission.audience,
         &context.stream_url_signer(),
     ))
 }
@@ -140,13 +142,13 @@ async fn get_reservation<P: BackendServices>(
 async fn cancel_reservation<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(id): PathId<ReservationId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let buyer = context.authenticator.authorize_buyer_or_service(&call.headers)?;
+    let buyer = context.authenticator.authorize_buyer_or_service(&request.headers)?;
     let shard = context.check_shard_exists(id.shard())?;
     let audience = ResponseAudience::for_buyer(buyer.as_ref());
     let command = Command::Cancel(Cancel { reservation: id, buyer });
-    let output = context.submit(shard, command, None, call.deadline).await?;
+    let output = context.submit(shard, command, None, request.deadline).await?;
     let reservation = responses::expect_reservation(output.response)?;
     Ok(responses::reservation_response(StatusCode::OK, &reservation, audience, &context.stream_url_signer()))
 }

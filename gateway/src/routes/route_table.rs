@@ -69,7 +69,7 @@ impl RouteSet {
 pub(super) struct RouteTable<P> {
     pub(super) route_set: RouteSet,
     context: HandlerContext<P>,
-    tag: Tag,
+    current_tag: Tag,
     routes: Vec<Route>,
 }
 
@@ -98,17 +98,17 @@ impl ApiOperation {
 
 impl<P> RouteTable<P> {
     pub(super) fn new(context: HandlerContext<P>, route_set: RouteSet) -> RouteTable<P> {
-        RouteTable { route_set, context, tag: Tag::default(), routes: Vec::new() }
+        RouteTable { route_set, context, current_tag: Tag::default(), routes: Vec::new() }
     }
 
     /// Starts a section of the API reference. Routes declared after this call get `name` as their OpenAPI
     /// tag.
     pub(super) fn start_section(&mut self, name: &str, description: &str) {
-        self.tag = TagBuilder::new().name(name).description(Some(description)).build();
+        self.current_tag = TagBuilder::new().name(name).description(Some(description)).build();
     }
 
     fn add(&mut self, operation: ApiOperation, category: RouteCategory, handler: MethodRouter<DocsPages>) {
-        self.routes.push(Route { operation, tag: self.tag.clone(), category, handler });
+        self.routes.push(Route { operation, tag: self.current_tag.clone(), category, handler });
     }
 
     /// Adds the documentation pages to the last section, and builds the router.

@@ -72,11 +72,11 @@ impl ResponseObject for SalePageStockJson<'_> {}
 async fn get_sale_page<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     group: Result<PathId<GroupId>, Problem>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Response {
     let is_missing = match group {
         Ok(PathId(group)) => context
-            .sale_page_data(&group, call.deadline)
+            .sale_page_data(&group, request.deadline)
             .await
             .is_err_and(|problem| problem.code() == ErrorCode::NotFound),
         Err(_) => true,
@@ -88,10 +88,10 @@ async fn get_sale_page<P: BackendServices>(
 async fn get_catalog<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
     Ok(cacheable_json_response(
-        context.sale_page_data(&group, call.deadline).await?.catalog_json.clone(),
+        context.sale_page_data(&group, request.deadline).await?.catalog_json.clone(),
         CACHE_FOR_A_SECOND,
     ))
 }
@@ -99,10 +99,10 @@ async fn get_catalog<P: BackendServices>(
 async fn get_stock<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
     Ok(cacheable_json_response(
-        context.sale_page_data(&group, call.deadline).await?.stock_json.clone(),
+        context.sale_page_data(&group, request.deadline).await?.stock_json.clone(),
         CACHE_FOR_A_SECOND,
     ))
 }
@@ -110,16 +110,17 @@ async fn get_stock<P: BackendServices>(
 async fn put_contact<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(reservation): PathId<ReservationId>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let form = call.parse_body::<ContactBody>().await?;
+    let body = request.parse_body::<ContactBody>().await?;
     let contact =
-        form.validate(context.sale_page.config().map(|config| config.profile.contact).unwrap_or_default())?;
-    let buyer = context.authenticator.authorize_buyer(&call.headers)?;
+        body.validate(context.sale_page.config().map(|config| config.profile.contact).unwrap_or_default())?;
+    let buyer = context.authenticator.authorize_buyer(&request.headers)?;
     context.sale_page.config()?;
     let shard = context.check_shard_exists(reservation.shard())?;
-    let admission = AdmittedAttempt::admit_without_shedding(&context, shard, Some(&buyer), call.client_ip)?;
-    let hold = store_contact(&context, reservation, buyer, contact, call.deadline).await;
+    let admission =
+        AdmittedAttempt::admit_without_shedding(&context, shard, Some(&buyer), request.client_ip)?;
+    let hold = store_contact(&context, reservation, buyer, contact, request.deadline).await;
     let respond = |hold: Box<_>| {
         responses::reservation_response(
             StatusCode::OK,

@@ -25,7 +25,11 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     let session_header = || {
         let header_schema = ObjectBuilder::new().schema_type(Type::String).enum_values(Some(["1"])).build();
         let description = "Prevents cross-site request forgery. Without it, a session cookie is ignored.";
-        [parameters::required(parameters::header("Flashsale-Session", header_schema, description))]
+        [parameters::make_required(parameters::optional_header(
+            "Flashsale-Session",
+            header_schema,
+            description,
+        ))]
     };
     post(PATH, "create_session", "Sign in")
         .description(
@@ -81,8 +85,8 @@ async fn sign_in<P: BackendServices>(
     mut call: ApiRequest,
 ) -> Result<Response, Problem> {
     check_origin(&call.headers)?;
-    let form = call.parse_body::<SessionBody>().await?;
-    let Some((session, cookies)) = context.authenticator.tokens().start_session(form.token(), &call.headers)
+    let body = call.parse_body::<SessionBody>().await?;
+    let Some((session, cookies)) = context.authenticator.tokens().start_session(body.token(), &call.headers)
     else {
         let detail = "unknown token; use a viewer, service or admin token from the cluster's configuration";
         return Err(Problem::new(ErrorCode::Unauthenticated, detail));

@@ -21,7 +21,11 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     get("/v1/stats", "get_stats", "Retrieve live statistics")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .description("Works without a quorum, and is cheap enough to poll every second.")
-        .parameters([parameters::query("group", schemas::group(), "Limit `sale` to this group's products.")])
+        .parameters([parameters::optional_query_parameter(
+            "group",
+            schemas::product_group_id(),
+            "Limit `sale` to this group's products.",
+        )])
         .json_response::<StatsJson<'_>>(
             200,
             "Returns the counters of every reachable node and the sale figures.",
@@ -32,11 +36,11 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 
 async fn get_stats<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let group = call.parse_query(&["group"])?.group()?;
-    context.authenticator.authorize_role(&call.headers, Role::Viewer)?;
-    let stats = with_deadline(call.deadline, context.backend.statistics().read(group.as_ref())).await;
+    let group = request.parse_query(&["group"])?.group()?;
+    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+    let stats = with_deadline(request.deadline, context.backend.statistics().read(group.as_ref())).await;
     let stats = stats
         .ok_or(SubmitError::Unavailable)?
         .ok_or_else(|| explain_group_not_found(Problem::not_found()))?;

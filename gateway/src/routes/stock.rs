@@ -44,7 +44,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     post("/v1/products/{id}/stock-adjustments", "adjust_stock", "Adjust a product's stock")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .requires_idempotency_key()
-        .parameters([parameters::if_match()])
+        .parameters([parameters::if_match_header()])
         .request_body::<AdjustmentBody>()
         .json_response::<AdjustmentJson<'_>>(201, "Returns the adjustment and the resulting stock.")
         .response_headers(&[REPLAYED_HEADER_DOC])
@@ -55,10 +55,10 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 async fn get_stock<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(id): PathId<ProductId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    context.authenticator.authorize_catalog_read(&call.headers)?;
-    let stock = products::read_stock(&context, &id, call.deadline).await?;
+    context.authenticator.authorize_catalog_read(&request.headers)?;
+    let stock = products::read_stock(&context, &id, request.deadline).await?;
     Ok(json_response(StatusCode::OK, &StockJson::from(stock)))
 }
 
@@ -66,15 +66,15 @@ async fn get_stock<P: BackendServices>(
 async fn adjust_stock<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(product): PathId<ProductId>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let (change, expected_sold, reason) = call.parse_body::<AdjustmentBody>().await?.validate()?;
-    let key = IdempotencyKey::from_required_header(&call.headers)?;
-    let precondition = Precondition::from_headers(&call.headers)?;
-    let operator = context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    let (change, expected_sold, reason) = request.parse_body::<AdjustmentBody>().await?.validate()?;
+    let key = IdempotencyKey::from_required_header(&request.headers)?;
+    let precondition = Precondition::from_headers(&request.headers)?;
+    let operator = context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let scope =
         key.into_scope(operator.role.principal(), format!("POST /v1/products/{product}/stock-adjustments"));
-    let if_revision = required_revision(&context, &product, call.deadline, &precondition).await?;
+    let if_revision = required_revision(&context, &product, request.deadline, &precondition).await?;
     let id = ids::new_adjustment_id(context.shard_of(&product));
     let command = match (change, expected_sold, if_revision) {
         // Use the older `AdjustStock` command where it is enough. Nodes that are not upgraded yet support it.
@@ -91,7 +91,8 @@ async fn adjust_stock<P: BackendServices>(
             if_revision,
         })),
     };
-    let output = context.submit_stock_adjustment(&product, change, (command, scope), call.deadline).await?;
+    let output =
+        context.submit_stock_adjustment(&product, change, (command, scope), request.deadline).await?;
     let ShardResponse::Adjustment(adjustment) = output.response else {
         return Err(Problem::unexpected_response(&output.response));
     };

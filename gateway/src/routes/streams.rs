@@ -20,23 +20,23 @@ use crate::streams::{FINAL_EVENT_ID, ReservationEventSource, SseSubscriber, Stre
 pub(super) async fn stream_stock<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(id): PathId<ProductId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let slot = acquire_stream_slot(&context, &call, StreamKind::Stock)?;
+    let slot = acquire_stream_slot(&context, &request, StreamKind::Stock)?;
     let subject = StreamTicketSubject::Stock(&id);
     let ticket_audience =
-        verify_tickets(&context, presented_tickets(&call)?, context.shard_of(&id), subject).await?;
+        verify_tickets(&context, presented_tickets(&request)?, context.shard_of(&id), subject).await?;
     if ticket_audience.is_none() {
-        context.authenticator.authorize_catalog_read(&call.headers)?;
+        context.authenticator.authorize_catalog_read(&request.headers)?;
     }
-    let stock = products::read_stock(&context, &id, call.deadline).await?;
+    let stock = products::read_stock(&context, &id, request.deadline).await?;
     let inventory = context.backend.inventory();
     // Read the cached stock while subscribing, so that a change since `read_stock` is not lost.
     let mut source = context.streams.subscribe_stock(id.clone(), || {
         inventory.cached_product(&id).map_or(stock, |product| product.stock)
     })?;
-    let resume_ticket =
-        ticket_audience.and_then(|audience| context.stream_url_keys.issue_resume_ticket(subject, audience));
+    let resume_ticket = ticket_audience
+        .and_then(|audience| context.stream_ticket_keys.issue_resume_ticket(subject, audience));
     let first_event = source.latest_event();
     Ok(SseSubscriber::new(slot, source, &first_event, resume_ticket.as_deref()).into_response())
 }
@@ -45,23 +45,23 @@ pub(super) async fn stream_stock<P: BackendServices>(
 pub(super) async fn stream_reservation<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(id): PathId<ReservationId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    if last_event_id(&call.headers) == Some(FINAL_EVENT_ID) {
+    if last_event_id(&request.headers) == Some(FINAL_EVENT_ID) {
         // The client already has the final event. A 204 tells the browser's `EventSource` not to reconnect.
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
-    let slot = acquire_stream_slot(&context, &call, StreamKind::Reservation)?;
+    let slot = acquire_stream_slot(&context, &request, StreamKind::Reservation)?;
     let subject = StreamTicketSubject::Reservation(id);
-    let ticket_audience = verify_tickets(&context, presented_tickets(&call)?, id.shard(), subject).await?;
-    let reader = match ticket_audience {
+    let ticket_audience = verify_tickets(&context, presented_tickets(&request)?, id.shard(), subject).await?;
+    let read_permission = match ticket_audience {
         Some(audience) => ReadPermission { buyer: None, audience },
-        None => context.authenticator.authorize_reader(&call.headers)?,
+        None => context.authenticator.authorize_read(&request.headers)?,
     };
     context.check_shard_exists(id.shard())?;
-    let source = ReservationEventSource::open(&context, id, reader, call.deadline).await?;
-    let resume_ticket =
-        ticket_audience.and_then(|audience| context.stream_url_keys.issue_resume_ticket(subject, audience));
+    let source = ReservationEventSource::open(&context, id, read_permission, request.deadline).await?;
+    let resume_ticket = ticket_audience
+        .and_then(|audience| context.stream_ticket_keys.issue_resume_ticket(subject, audience));
     let first_event = source.latest_event();
     Ok(SseSubscriber::new(slot, source, &first_event, resume_ticket.as_deref()).into_response())
 }
@@ -69,11 +69,11 @@ pub(super) async fn stream_reservation<P: BackendServices>(
 /// Counts a new stream against the per-client and per-node limits, until the returned slot is dropped.
 pub(super) fn acquire_stream_slot<P: BackendServices>(
     context: &HandlerContext<P>,
-    call: &ApiRequest,
+    request: &ApiRequest,
     kind: StreamKind,
 ) -> Result<StreamSlot, Problem> {
     let detail = "too many streams are open from this IP address; close one and retry";
-    let client_permit = context.limiter.acquire_stream_permit(call.client_ip);
+    let client_permit = context.limiter.acquire_stream_permit(request.client_ip);
     let client_permit =
         client_permit.ok_or_else(|| Problem::new(ErrorCode::RateLimited, detail).with_retry_after(1))?;
     context.streams.acquire_slot(kind, client_permit)
@@ -82,9 +82,9 @@ pub(super) fn acquire_stream_slot<P: BackendServices>(
 /// Returns the tickets in the URL and in `Last-Event-ID`. A reconnecting browser requests the same URL, but
 /// the ticket in it may have expired. The stream therefore sends a longer-lived ticket as its event id, which
 /// the browser returns in `Last-Event-ID`.
-fn presented_tickets(call: &ApiRequest) -> Result<Option<[String; 2]>, Problem> {
-    let query = call.parse_query(&["ticket"])?;
-    let resume_ticket = || last_event_id(&call.headers).unwrap_or_default().to_owned();
+fn presented_tickets(request: &ApiRequest) -> Result<Option<[String; 2]>, Problem> {
+    let query = request.parse_query(&["ticket"])?;
+    let resume_ticket = || last_event_id(&request.headers).unwrap_or_default().to_owned();
     Ok(query.get("ticket").map(|ticket| [ticket.to_owned(), resume_ticket()]))
 }
 
@@ -100,7 +100,7 @@ async fn verify_tickets<P: BackendServices>(
     if !context.load_stream_url_key(context.check_shard_exists(shard)?).await {
         return Err(SubmitError::Unavailable.into());
     }
-    let audience = tickets.iter().find_map(|ticket| context.stream_url_keys.verify(subject, ticket));
+    let audience = tickets.iter().find_map(|ticket| context.stream_ticket_keys.verify(subject, ticket));
     let detail = "the ticket is invalid or expired; retrieve the object again to get a new `stream_url`";
     audience.map(Some).ok_or_else(|| Problem::new(ErrorCode::Unauthenticated, detail))
 }

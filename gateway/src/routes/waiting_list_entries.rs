@@ -55,10 +55,10 @@ impl<'c, P: BackendServices> AdmittedJoin<'c, P> {
     pub(super) fn admit(
         context: &'c HandlerContext<P>,
         shard: ShardId,
-        call: &ApiRequest,
+        api_request: &ApiRequest,
     ) -> Result<AdmittedJoin<'c, P>, Problem> {
-        let buyer = context.authenticator.authorize_buyer(&call.headers);
-        let admission = AdmittedAttempt::admit(context, shard, buyer.as_ref().ok(), call.client_ip)?;
+        let buyer = context.authenticator.authorize_buyer(&api_request.headers);
+        let admission = AdmittedAttempt::admit(context, shard, buyer.as_ref().ok(), api_request.client_ip)?;
         Ok(AdmittedJoin { context, buyer, admission })
     }
 
@@ -66,13 +66,14 @@ impl<'c, P: BackendServices> AdmittedJoin<'c, P> {
     pub(super) async fn submit_and_respond(
         self,
         request: Result<JoinRequest, Problem>,
-        call: &mut ApiRequest,
+        api_request: &mut ApiRequest,
         render: impl FnOnce(&EntryView) -> Result<Response, Problem>,
     ) -> Response {
         let AdmittedJoin { context, buyer, admission } = self;
         let entry = match (request, buyer) {
             (Ok(request), Ok(buyer)) => {
-                submit_join(context, &admission, buyer, request, &call.headers, call.deadline).await
+                submit_join(context, &admission, buyer, request, &api_request.headers, api_request.deadline)
+                    .await
             }
             (Err(problem), _) | (_, Err(problem)) => Err(problem),
         };
@@ -89,12 +90,12 @@ async fn submit_join<P: BackendServices>(
     deadline: Instant,
 ) -> Result<Box<EntryView>, Problem> {
     let (shard, inventory) = (admission.shard, context.backend.inventory());
-    let (route, subject) = match &request {
+    let (route, challenged_product) = match &request {
         JoinRequest::Queue(group) => ("queue", ProductId::from(group)),
         JoinRequest::Waitlist { product, .. } => ("waitlist", product.clone()),
         JoinRequest::Draw { product, .. } => ("draw", product.clone()),
     };
-    if context.challenge_enforcer.is_required(&subject, admission.suspicion_level) {
+    if context.challenge_enforcer.is_required(&challenged_product, admission.suspicion_level) {
         // A buyer who is already in the queue and reloads the page need not solve another anti-bot challenge.
         if let JoinRequest::Queue(group) = &request
             && !ChallengeEnforcer::has_solution(headers)
@@ -102,14 +103,15 @@ async fn submit_join<P: BackendServices>(
             let query = Query::Entry(WaitingListName::Queue(group.clone()), buyer.clone());
             let local_lookup =
                 Box::pin(with_deadline(deadline, context.backend.waiting_lists().local_query(shard, query)));
-            if let Some(Ok(ShardResponse::Entry(place))) = local_lookup.await.flatten()
-                && place.status != EntryStatus::Expired
+            if let Some(Ok(ShardResponse::Entry(entry))) = local_lookup.await.flatten()
+                && entry.status != EntryStatus::Expired
             {
-                return Ok(place);
+                return Ok(entry);
             }
         }
         let key = IdempotencyKey::derive_for_request("join", None);
-        let scope = ChallengeScope { route, buyer: &buyer, product: &subject, key: &key };
+        let scope =
+            ChallengeScope { route, buyer: &buyer, product: &challenged_product, idempotency_key: &key };
         // Box this future, so that it does not enlarge `submit_join`'s future when no challenge is needed.
         Box::pin(context.challenge_enforcer.enforce_on_join(
             inventory,
@@ -131,10 +133,10 @@ async fn submit_join<P: BackendServices>(
 pub(super) async fn remove_own_entry<P: BackendServices>(
     context: &HandlerContext<P>,
     list: WaitingListName,
-    call: ApiRequest,
+    api_request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let buyer = context.authenticator.authorize_buyer(&call.headers)?;
-    remove_entry(context, list, buyer, call.deadline).await
+    let buyer = context.authenticator.authorize_buyer(&api_request.headers)?;
+    remove_entry(context, list, buyer, api_request.deadline).await
 }
 
 pub(super) async fn remove_entry<P: BackendServices>(

@@ -52,41 +52,41 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 async fn join_waitlist<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(product): PathId<ProductId>,
-    mut call: ApiRequest,
+    mut api_request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let join = AdmittedJoin::admit(&context, context.shard_of(&product), &call)?;
-    let quantity = call.parse_optional_body().await.and_then(WaitlistBody::validate);
+    let join = AdmittedJoin::admit(&context, context.shard_of(&product), &api_request)?;
+    let quantity = api_request.parse_optional_body().await.and_then(WaitlistBody::validate);
     let request = quantity.map(|quantity| JoinRequest::Waitlist { product, quantity });
     Ok(join
-        .submit_and_respond(request, &mut call, |entry| entry_response(WaitlistEntryJson::new(entry)))
+        .submit_and_respond(request, &mut api_request, |entry| entry_response(WaitlistEntryJson::new(entry)))
         .await)
 }
 
 async fn get_waitlist_entry<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(product): PathId<ProductId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let entry = polls::read_entry(&context, WaitingListName::Waitlist(product), call).await?;
+    let entry = polls::read_entry(&context, WaitingListName::Waitlist(product), request).await?;
     entry_response(WaitlistEntryJson::new(&entry))
 }
 
 async fn leave_waitlist<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(product): PathId<ProductId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    waiting_list_entries::remove_own_entry(&context, WaitingListName::Waitlist(product), call).await
+    waiting_list_entries::remove_own_entry(&context, WaitingListName::Waitlist(product), request).await
 }
 
 async fn clear_waitlist<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(product): PathId<ProductId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let shard = context.shard_of(&product);
     let command = Command::WaitingList(Box::new(WaitingListCommand::ClearWaitlist(product)));
-    context.submit(shard, command, None, call.deadline).await?;
+    context.submit(shard, command, None, request.deadline).await?;
     Ok(responses::no_content())
 }

@@ -27,7 +27,7 @@ pub(crate) const CONCURRENT_WEBHOOKS_MAX: usize = 1_024;
 /// signature cannot be checked until the whole body has arrived.
 const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 const SIGNATURE_HEADER: HeaderName = HeaderName::from_static("stripe-signature");
-const SIGNATURE_EXPECTED: &str = "the provider's signature of the body, in the form t=…,v1=…";
+const EXPECTED_SIGNATURE_FORMAT: &str = "the provider's signature of the body, in the form t=…,v1=…";
 
 pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     post(PROVIDER_WEBHOOK_PATH, "receive_stripe_event", "Receive a Stripe webhook event")
@@ -35,7 +35,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
             "Called by the payment provider. The event must be signed and no larger than 256 KiB. After \
              a 200 response, it does not need to be resent.",
         )
-        .parameters([parameters::required(parameters::header(
+        .parameters([parameters::make_required(parameters::optional_header(
             "Stripe-Signature",
             schemas::stripe_signature(),
             "The payment provider's signature of the request body.",
@@ -50,9 +50,9 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 /// needs no action. Any follow-up work is driven by the replicated state.
 async fn handle_event<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<StatusCode, Problem> {
-    let outcome = receive_event(&context, call).await;
+    let outcome = receive_event(&context, request).await;
     context.metrics.record_webhook(match &outcome {
         Ok(ProviderWebhookOutcome::Recorded) => "taken",
         Ok(ProviderWebhookOutcome::UnknownPayment) => "unknown",
@@ -67,19 +67,19 @@ async fn handle_event<P: BackendServices>(
 
 async fn receive_event<P: BackendServices>(
     context: &HandlerContext<P>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<ProviderWebhookOutcome, Problem> {
-    let signature = read_signature_header(&call)?;
+    let signature = read_signature_header(&request)?;
     // Fail instead of queueing. Otherwise a client that holds many permits could make the provider wait.
     let permits = context
         .limiter
-        .acquire_webhook_permit(call.client_ip)
+        .acquire_webhook_permit(request.client_ip)
         .zip(context.webhook_permits.try_acquire().ok());
     let Some(_permits) = permits else { return Err(SubmitError::Overloaded.into()) };
-    let read_result = tokio::time::timeout(BODY_TIMEOUT, call.raw_body(EVENT_BYTES_MAX)).await;
+    let read_result = tokio::time::timeout(BODY_TIMEOUT, request.read_raw_body(EVENT_BYTES_MAX)).await;
     let body = read_result.map_err(|_| SubmitError::Overloaded)??;
-    let future = context.backend.payments().receive_webhook(&signature, body, call.deadline);
-    match with_deadline(call.deadline, future).await {
+    let future = context.backend.payments().receive_webhook(&signature, body, request.deadline);
+    match with_deadline(request.deadline, future).await {
         Some(Ok(outcome)) => Ok(outcome),
         Some(Err(ProviderWebhookError::NotConfigured)) => Err(payments::no_provider_problem()),
         Some(Err(ProviderWebhookError::Invalid { reason })) => Err(Problem::invalid_request(reason)),
@@ -87,8 +87,9 @@ async fn receive_event<P: BackendServices>(
     }
 }
 
-fn read_signature_header(call: &ApiRequest) -> Result<String, Problem> {
-    let value = single_header_value(&call.headers, &SIGNATURE_HEADER, SIGNATURE_EXPECTED)?;
+fn read_signature_header(request: &ApiRequest) -> Result<String, Problem> {
+    let value = single_header_value(&request.headers, &SIGNATURE_HEADER, EXPECTED_SIGNATURE_FORMAT)?;
     let text = value.and_then(|value| value.to_str().ok());
-    text.map(str::to_owned).ok_or_else(|| Problem::invalid_field("Stripe-Signature", SIGNATURE_EXPECTED))
+    text.map(str::to_owned)
+        .ok_or_else(|| Problem::invalid_field("Stripe-Signature", EXPECTED_SIGNATURE_FORMAT))
 }

@@ -79,20 +79,20 @@ impl SalePageState {
         if is_listed { Ok(()) } else { Err(no_sale_page_problem()) }
     }
 
-    fn cached(&self, group: &GroupId) -> Option<Arc<SalePageData>> {
+    fn cached_data(&self, group: &GroupId) -> Option<Arc<SalePageData>> {
         self.data_by_group.read().unwrap_or_else(PoisonError::into_inner).get(group).cloned()
     }
 
-    fn store(&self, group: &GroupId, sale: SalePageData) -> Arc<SalePageData> {
-        let (sale, mut sales) =
-            (Arc::new(sale), self.data_by_group.write().unwrap_or_else(PoisonError::into_inner));
+    fn store(&self, group: &GroupId, page_data: SalePageData) -> Arc<SalePageData> {
+        let (page_data, mut data_by_group) =
+            (Arc::new(page_data), self.data_by_group.write().unwrap_or_else(PoisonError::into_inner));
         // Clear the whole cache when it is full. Entries expire so soon that choosing which ones to keep
         // would gain nothing.
-        if sales.len() >= CACHED_GROUPS_MAX {
-            sales.clear();
+        if data_by_group.len() >= CACHED_GROUPS_MAX {
+            data_by_group.clear();
         }
-        sales.insert(group.clone(), Arc::clone(&sale));
-        sale
+        data_by_group.insert(group.clone(), Arc::clone(&page_data));
+        page_data
     }
 }
 
@@ -119,8 +119,8 @@ impl<P: BackendServices> HandlerContext<P> {
         deadline: Instant,
     ) -> Result<Arc<SalePageData>, Problem> {
         // A group whose products are all archived is cached too, because open pages keep polling it.
-        let sale = self.get_or_refresh_page_data(group, deadline).await?;
-        if sale.revisions.is_empty() { Err(no_sale_page_problem()) } else { Ok(sale) }
+        let page_data = self.get_or_refresh_page_data(group, deadline).await?;
+        if page_data.revisions.is_empty() { Err(no_sale_page_problem()) } else { Ok(page_data) }
     }
 
     async fn get_or_refresh_page_data(
@@ -128,19 +128,19 @@ impl<P: BackendServices> HandlerContext<P> {
         group: &GroupId,
         deadline: Instant,
     ) -> Result<Arc<SalePageData>, Problem> {
-        if let Some(sale) = self.sale_page.cached(group).filter(|sale| sale.is_fresh()) {
-            return Ok(sale);
+        if let Some(page_data) = self.sale_page.cached_data(group).filter(|sale| sale.is_fresh()) {
+            return Ok(page_data);
         }
         self.sale_page.check_group_has_page(group)?;
         // Boxed, so that the future of a cache hit stays small.
-        let access = Box::pin(self.public_group_status(group, deadline)).await;
+        let group_status = Box::pin(self.public_group_status(group, deadline)).await;
         let is_unknown = |problem: &Problem| problem.code() == ErrorCode::NotFound;
-        let mode = access
+        let mode = group_status
             .map_err(|problem| if is_unknown(&problem) { no_sale_page_problem() } else { problem })?
             .mode;
         // Another request may have refreshed the cache during the `await` above.
-        match self.sale_page.cached(group) {
-            Some(sale) if sale.is_fresh() => Ok(sale),
+        match self.sale_page.cached_data(group) {
+            Some(page_data) if page_data.is_fresh() => Ok(page_data),
             old => Ok(self.sale_page.store(group, self.build_page_data(group, mode, old.as_deref())?)),
         }
     }

@@ -36,7 +36,7 @@ pub struct DrainReport {
 }
 
 /// Serves `app` on `listener` until `shutdown` completes, then stops accepting and lets in-flight requests
-/// finish within the configured `drain_deadline`. Dropping the returned future aborts all connections, so
+/// finish within the configured `drain_timeout`. Dropping the returned future aborts all connections, so
 /// none outlives it.
 pub fn serve(
     listener: TcpListener,
@@ -83,7 +83,7 @@ async fn serve_until_drained(
 async fn wait_for_shutdown(app: &App, shutdown: BoxFuture<'static, ()>) {
     shutdown.await;
     app.drain_flag().start();
-    tokio::time::sleep(app.connection_config().drain_notice).await;
+    tokio::time::sleep(app.connection_config().shutdown_accept_period).await;
 }
 
 /// Runs the task that publishes server-sent events, and restarts it after a panic.
@@ -193,7 +193,7 @@ async fn handle_accept_error(error: io::Error) {
 
 async fn drain(app: &App, mut connections: JoinSet<()>) -> DrainReport {
     let all_closed = async { while connections.join_next().await.is_some() {} };
-    let is_drained = tokio::time::timeout(app.connection_config().drain_deadline, all_closed).await.is_ok();
+    let is_drained = tokio::time::timeout(app.connection_config().drain_timeout, all_closed).await.is_ok();
     let aborted_connections = if is_drained { 0 } else { connections.len() };
     if aborted_connections > 0 {
         tracing::warn!(cut = aborted_connections, "connections were still busy at the drain deadline");

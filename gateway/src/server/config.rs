@@ -27,9 +27,9 @@ pub struct ConnectionConfig {
     pub response_read_timeout: Duration,
     /// Time to keep accepting connections after the shutdown signal, so that a load balancer sees `/readyz`
     /// fail.
-    pub drain_notice: Duration,
-    /// Time that in-flight requests get to finish after `drain_notice`.
-    pub drain_deadline: Duration,
+    pub shutdown_accept_period: Duration,
+    /// Time that in-flight requests get to finish after `shutdown_accept_period`.
+    pub drain_timeout: Duration,
     /// The verifier of buyers' JWTs. It is set only if the verifier downloads its signing keys. Handlers
     /// cannot await a download, so the connection delays each request until the key for its token has
     /// arrived.
@@ -46,8 +46,8 @@ impl Default for ConnectionConfig {
             header_read_timeout: Duration::from_secs(30),
             idle_timeout: Duration::from_secs(75),
             response_read_timeout: Duration::from_secs(30),
-            drain_notice: Duration::ZERO,
-            drain_deadline: Duration::from_secs(10),
+            shutdown_accept_period: Duration::ZERO,
+            drain_timeout: Duration::from_secs(10),
             key_fetching_verifier: None,
         }
     }

@@ -142,7 +142,7 @@ impl Connection {
         let config = self.app.connection_config();
         let timer = RequestHeadTimer::start(config, Arc::clone(&self.activity));
         let io = TokioIo::new(timer.wrap_stream(io, socket));
-        let connection = http1::builder(config, timer).serve_connection(io, service);
+        let connection = http1::connection_builder(config, timer).serve_connection(io, service);
         wake_filter::wrap_connection(self.drive(connection, pending())).await;
     }
 
@@ -153,14 +153,14 @@ impl Connection {
     /// room for a new client. It closes immediately if the client stops reading responses.
     async fn serve_http2(&self, stream: TlsStream<TcpStream>) {
         let has_recent_request = AtomicBool::new(false);
-        let shared = Http2ConnectionState::new(Arc::clone(&self.activity));
+        let connection_state = Http2ConnectionState::new(Arc::clone(&self.activity));
         let service = service_fn(|request: Request<Incoming>| {
             self.has_request.store(true, Ordering::Relaxed);
             has_recent_request.store(true, Ordering::Relaxed);
             if self.should_close_after(&request) {
-                shared.close();
+                connection_state.close();
             }
-            let (app, peer, shared) = (self.app.clone(), self.peer, shared.start_request());
+            let (app, peer, shared) = (self.app.clone(), self.peer, connection_state.start_request());
             async move {
                 if let Some(fetch) = fetch_missing_key(&app, request.headers()) {
                     fetch.await;
@@ -171,7 +171,8 @@ impl Connection {
         });
         let config = self.app.connection_config();
         let (executor, _cancel_guard) = RequestExecutor::new();
-        let connection = http2::builder(config, executor).serve_connection(TokioIo::new(stream), service);
+        let connection =
+            http2::connection_builder(config, executor).serve_connection(TokioIo::new(stream), service);
         let idle_timeout = async {
             tokio::time::sleep(config.header_read_timeout.min(config.idle_timeout)).await;
             while has_recent_request.swap(false, Ordering::Relaxed) {
@@ -182,12 +183,12 @@ impl Connection {
         let should_close = async {
             tokio::select! {
                 () = idle_timeout => {}
-                () = shared.wait_for_close() => {}
+                () = connection_state.wait_for_close() => {}
             }
         };
         tokio::select! {
             () = self.drive(connection, should_close) => {}
-            () = shared.unread_responses.wait_for_stall(config.response_read_timeout) => {
+            () = connection_state.unread_responses.wait_for_stall(config.response_read_timeout) => {
                 self.app.metrics().record_slow_client("answer");
                 tracing::debug!("client did not read its responses in time");
             }

@@ -27,7 +27,7 @@ const EVICTED: u64 = u64::MAX - 1;
 /// its connection limit. Every connection checks for a request when it responds.
 #[derive(Default)]
 struct CloseRequests {
-    pending_closes: AtomicUsize,
+    pending_close_count: AtomicUsize,
     /// If set, any response may close a connection. Otherwise only an error response may.
     is_urgent: AtomicBool,
 }
@@ -97,12 +97,12 @@ impl ConnectionActivity {
     /// Connections that get an error response close first, so that a buyer who got a reservation usually
     /// keeps the connection for the payment.
     pub(super) fn try_claim_close_request(&self, response: &Response) -> bool {
-        let CloseRequests { pending_closes, is_urgent } = &*self.close_requests;
-        let is_claimed = pending_closes.load(Relaxed) > 0
+        let CloseRequests { pending_close_count, is_urgent } = &*self.close_requests;
+        let is_claimed = pending_close_count.load(Relaxed) > 0
             // Claim only once, because an HTTP/2 connection still sends responses while it closes.
             && !self.has_claimed_close.load(Relaxed)
             && (response.status().as_u16() >= 400 || (is_urgent.load(Relaxed) && !is_sse_response(response)))
-            && pending_closes.fetch_update(Relaxed, Relaxed, |count| count.checked_sub(1)).is_ok();
+            && pending_close_count.fetch_update(Relaxed, Relaxed, |count| count.checked_sub(1)).is_ok();
         if is_claimed {
             self.has_claimed_close.store(true, Relaxed);
         }
@@ -165,13 +165,13 @@ impl Evictor {
 
     /// Asks for one more busy connection to close after its next response.
     pub(super) fn request_busy_close(&self) {
-        self.close_requests.pending_closes.fetch_add(1, Relaxed);
+        self.close_requests.pending_close_count.fetch_add(1, Relaxed);
     }
 
     /// Lowers the number of pending close requests to at most `closes_max`. If `is_urgent` is set, the
     /// remaining requests may also close a connection after a successful response.
     pub(super) fn cap_close_requests(&self, closes_max: usize, is_urgent: bool) {
-        self.close_requests.pending_closes.fetch_min(closes_max, Relaxed);
+        self.close_requests.pending_close_count.fetch_min(closes_max, Relaxed);
         self.close_requests.is_urgent.store(is_urgent, Relaxed);
     }
 }

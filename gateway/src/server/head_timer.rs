@@ -79,7 +79,7 @@ impl RequestHeadTimer {
         // hyper computed the deadline as the current time plus the idle timeout. Subtracting the timeout
         // gives the current time without another clock read.
         self.0.activity.set_idle(idle_deadline - self.0.idle_timeout);
-        let mut deadline = self.deadline();
+        let mut deadline = self.lock_deadline();
         if deadline.phase == ConnectionPhase::New {
             deadline.phase = ConnectionPhase::ReadingHead;
         } else {
@@ -90,7 +90,7 @@ impl RequestHeadTimer {
     }
 
     /// Ignores lock poisoning, because only the connection's task takes the lock.
-    fn deadline(&self) -> MutexGuard<'_, Deadline> {
+    fn lock_deadline(&self) -> MutexGuard<'_, Deadline> {
         self.0.deadline.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -123,7 +123,7 @@ impl Future for RequestHeadTimer {
     /// hyper polls the timer only while the request head is incomplete. If the whole head arrives in one
     /// read, the header read timeout is therefore never started.
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        let mut deadline = self.deadline();
+        let mut deadline = self.lock_deadline();
         if deadline.phase == ConnectionPhase::Idle && self.0.has_received_bytes.load(Ordering::Relaxed) {
             deadline.phase = ConnectionPhase::ReadingHead;
             deadline.sleep.as_mut().reset(tokio::time::Instant::now() + self.0.header_read_timeout);

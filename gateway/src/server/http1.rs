@@ -7,7 +7,7 @@ use super::head_timer::RequestHeadTimer;
 use crate::problem::Problem;
 use crate::server::ConnectionConfig;
 
-pub(super) fn builder(config: &ConnectionConfig, timer: RequestHeadTimer) -> Builder {
+pub(super) fn connection_builder(config: &ConnectionConfig, timer: RequestHeadTimer) -> Builder {
     let mut builder = Builder::new();
     // A client may half-close after its request and still read the response.
     builder.timer(timer).half_close(true);

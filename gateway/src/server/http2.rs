@@ -29,7 +29,7 @@ const CONNECTION_WINDOW_BYTES: u32 = 256 * 1024;
 const SEND_BUFFER_BYTES: usize = 64 * 1024;
 
 /// Returns a connection builder that runs requests on `executor`.
-pub(super) fn builder(
+pub(super) fn connection_builder(
     config: &ConnectionConfig,
     executor: RequestExecutor,
 ) -> http2::Builder<RequestExecutor> {
@@ -84,10 +84,10 @@ impl Http2ConnectionState {
         if !is_sse_response(&response) {
             return self.unread_responses.track(response);
         }
-        let stream = Arc::clone(&self.sse_stream_refs);
+        let sse_stream_ref = Arc::clone(&self.sse_stream_refs);
         response.map(|body| {
             Body::new(body.map_frame(move |frame| {
-                let _in_progress = (&self, &stream);
+                let _in_progress = (&self, &sse_stream_ref);
                 frame
             }))
         })

@@ -70,8 +70,8 @@ mod tests {
     #[tokio::test]
     async fn splits_body_and_keeps_exact_size_hint() {
         for length in [0, 1, FRAME_BYTES_MAX, FRAME_BYTES_MAX + 1, 5 * FRAME_BYTES_MAX] {
-            let whole: Vec<u8> = (0..=250).cycle().take(length).collect();
-            let (mut body, mut received) = (SplitBody::new(whole.clone().into()), Vec::new());
+            let original_bytes: Vec<u8> = (0..=250).cycle().take(length).collect();
+            let (mut body, mut received) = (SplitBody::new(original_bytes.clone().into()), Vec::new());
             while !body.is_end_stream() {
                 assert_eq!(body.size_hint().exact(), Some((length - received.len()) as u64));
                 let frame =
@@ -80,7 +80,7 @@ mod tests {
                 assert!(data.len() <= FRAME_BYTES_MAX, "frame of {} bytes is too large", data.len());
                 received.extend_from_slice(&data);
             }
-            assert_eq!(received, whole);
+            assert_eq!(received, original_bytes);
         }
     }
 

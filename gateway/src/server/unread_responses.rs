@@ -33,7 +33,7 @@ struct EpochTracked<T>(T, Epoch);
 /// which restarts its timeout.
 struct LargeBody {
     body: EpochTracked<Body>,
-    responses: Arc<UnreadResponses>,
+    unread_responses: Arc<UnreadResponses>,
 }
 
 impl UnreadResponses {
@@ -47,7 +47,7 @@ impl UnreadResponses {
                 return Body::new(EpochTracked(body, epoch));
             }
             let body = EpochTracked(Body::new(SplitBody::new(body)), epoch);
-            Body::new(LargeBody { body, responses: Arc::clone(self) })
+            Body::new(LargeBody { body, unread_responses: Arc::clone(self) })
         })
     }
 
@@ -102,8 +102,8 @@ impl HttpBody for LargeBody {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
-        let LargeBody { body, responses } = &mut *self;
-        body.1 = Arc::clone(&responses.current_epoch());
+        let LargeBody { body, unread_responses } = &mut *self;
+        body.1 = Arc::clone(&unread_responses.current_epoch());
         Pin::new(body).poll_frame(context)
     }
 

@@ -18,7 +18,7 @@ pub(crate) struct StreamHub {
     pub(super) reservation_channels: WatchMap<ReservationId, ()>,
     pub(super) queue_channels: WatchMap<GroupId, Bytes>,
     /// Wakes the task that polls the status of queues (waiting rooms) when a client subscribes to a queue.
-    pub(super) on_queue_subscriber: Notify,
+    pub(super) queue_subscriber_added: Notify,
     pub(super) slots: StreamSlots,
     backoff: AdaptiveBackoff,
     /// Held by the task that publishes updates to the channels. Each HTTP listener starts such a task, but
@@ -33,7 +33,7 @@ impl StreamHub {
             stock_channels: WatchMap::default(),
             reservation_channels: WatchMap::default(),
             queue_channels: WatchMap::default(),
-            on_queue_subscriber: Notify::new(),
+            queue_subscriber_added: Notify::new(),
             slots: StreamSlots::new(capacity, metrics),
             backoff: AdaptiveBackoff::new(),
             publisher_lock: Mutex::default(),

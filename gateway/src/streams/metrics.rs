@@ -39,40 +39,40 @@ struct StreamLabel {
 /// Stream metrics, labelled by kind.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StreamMetrics {
-    open: Family<StreamLabel, Gauge>,
-    refused: Family<StreamLabel, Counter>,
-    events: Family<StreamLabel, Counter>,
+    open_streams: Family<StreamLabel, Gauge>,
+    refused_streams: Family<StreamLabel, Counter>,
+    sent_events: Family<StreamLabel, Counter>,
 }
 
 impl StreamMetrics {
     pub(crate) fn register(registry: &mut Registry) -> StreamMetrics {
         let metrics = StreamMetrics::default();
         for label in [StreamKind::Stock, StreamKind::Reservation, StreamKind::Queue].map(StreamKind::label) {
-            metrics.open.get_or_create_owned(&label);
-            metrics.refused.get_or_create_owned(&label);
-            metrics.events.get_or_create_owned(&label);
+            metrics.open_streams.get_or_create_owned(&label);
+            metrics.refused_streams.get_or_create_owned(&label);
+            metrics.sent_events.get_or_create_owned(&label);
         }
         let streams = registry.sub_registry_with_prefix("streams");
-        streams.register("open", "Open streams", metrics.open.clone());
+        streams.register("open", "Open streams", metrics.open_streams.clone());
         streams.register(
             "refused",
             "Streams refused because the limit of open streams was reached",
-            metrics.refused.clone(),
+            metrics.refused_streams.clone(),
         );
-        streams.register("events", "Events sent on streams", metrics.events.clone());
+        streams.register("events", "Events sent on streams", metrics.sent_events.clone());
         metrics
     }
 
     pub(super) fn open_streams_gauge(&self, kind: StreamKind) -> Gauge {
-        self.open.get_or_create_owned(&kind.label())
+        self.open_streams.get_or_create_owned(&kind.label())
     }
 
     pub(super) fn sent_events_counter(&self, kind: StreamKind) -> Counter {
-        self.events.get_or_create_owned(&kind.label())
+        self.sent_events.get_or_create_owned(&kind.label())
     }
 
     /// Counts a stream that was refused because too many streams were open.
     pub(super) fn record_refused(&self, kind: StreamKind) {
-        self.refused.get_or_create(&kind.label()).inc();
+        self.refused_streams.get_or_create(&kind.label()).inc();
     }
 }

@@ -44,7 +44,7 @@ impl<P: BackendServices> StreamPublisher for HandlerContext<P> {
 /// Publishes changes of stock and reservations, until the future is dropped.
 async fn publish_changes<P: BackendServices>(context: &HandlerContext<P>) {
     loop {
-        context.streams.slots.wait_until_in_use().await;
+        context.streams.slots.wait_until_any_in_use().await;
         let changes = context.backend.inventory().next_changes().await;
         let next_publish_at = Instant::now() + PUBLISH_INTERVAL;
         publish(context, &changes);

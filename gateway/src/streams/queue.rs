@@ -28,10 +28,12 @@ impl QueueEventSource {
         group: GroupId,
         deadline: Instant,
     ) -> Result<QueueEventSource, Problem> {
-        let access = context.public_group_status(&group, deadline).await?;
-        let subscription =
-            context.streams.queue_channels.subscribe(group, || encode_status_event(&access.queue_status))?;
-        context.streams.on_queue_subscriber.notify_one();
+        let group_status = context.public_group_status(&group, deadline).await?;
+        let subscription = context
+            .streams
+            .queue_channels
+            .subscribe(group, || encode_status_event(&group_status.queue_status_json))?;
+        context.streams.queue_subscriber_added.notify_one();
         Ok(QueueEventSource(subscription))
     }
 
@@ -52,7 +54,7 @@ pub(super) async fn publish_queue_statuses<P: BackendServices>(context: &Handler
     loop {
         let groups = context.streams.queue_channels.keys();
         if groups.is_empty() {
-            context.streams.on_queue_subscriber.notified().await;
+            context.streams.queue_subscriber_added.notified().await;
             continue;
         }
         let next_poll_at = tokio::time::Instant::now() + POLL_INTERVAL;
@@ -67,8 +69,11 @@ pub(super) async fn publish_queue_statuses<P: BackendServices>(context: &Handler
 /// poll, so that one slow shard does not delay the groups on other shards.
 async fn publish_group_status<P: BackendServices>(context: &HandlerContext<P>, group: GroupId) {
     let reading = context.public_group_status(&group, Instant::now() + context.request_timeout);
-    if let Ok(Ok(access)) = tokio::time::timeout(POLL_INTERVAL, reading).await {
-        context.streams.queue_channels.publish_if_changed(&group, encode_status_event(&access.queue_status));
+    if let Ok(Ok(group_status)) = tokio::time::timeout(POLL_INTERVAL, reading).await {
+        context
+            .streams
+            .queue_channels
+            .publish_if_changed(&group, encode_status_event(&group_status.queue_status_json));
     }
 }
 

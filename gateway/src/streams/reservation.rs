@@ -101,9 +101,10 @@ impl<P: BackendServices> SseSource for ReservationEventSource<P> {
 async fn read_reservation<P: BackendServices>(
     context: &HandlerContext<P>,
     id: ReservationId,
-    reader: &ReadPermission,
+    permission: &ReadPermission,
     deadline: Instant,
 ) -> Result<Box<ReservationView>, Problem> {
-    let response = context.query(id.shard(), Query::Reservation(id, reader.buyer.clone()), deadline).await?;
+    let response =
+        context.query(id.shard(), Query::Reservation(id, permission.buyer.clone()), deadline).await?;
     expect_reservation(response)
 }

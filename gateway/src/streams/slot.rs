@@ -39,7 +39,7 @@ impl StreamSlots {
         Some(StreamSlot { open_streams, sent_events, _permit: permit, _client_permit: client_permit })
     }
 
-    pub(super) async fn wait_until_in_use(&self) {
+    pub(super) async fn wait_until_any_in_use(&self) {
         while self.free_permits.available_permits() == self.capacity {
             self.on_acquire.notified().await;
         }

@@ -82,7 +82,7 @@ impl<S: SseSource> SseSubscriber<S> {
 
     async fn next(mut self) -> Option<(Bytes, SseSubscriber<S>)> {
         let event = match self.first_chunk.take() {
-            Some(opening) => opening,
+            Some(first_chunk) => first_chunk,
             None => tokio::select! {
                 biased;
                 event = self.source.next() => event?,

@@ -30,7 +30,7 @@ pub(crate) struct GrantedReservation {
 pub(crate) struct AttemptResultJson<'a> {
     pub(crate) result: Result<GrantedReservation, Problem>,
     pub(crate) problem_style: ProblemStyle,
-    pub(crate) ticket_keys: &'a StreamTicketKeys,
+    pub(crate) stream_url_keys: &'a StreamTicketKeys,
 }
 
 impl Serialize for AttemptResultJson<'_> {
@@ -41,7 +41,7 @@ impl Serialize for AttemptResultJson<'_> {
         };
         // The reservation's JSON includes a signed URL for its event stream. Sign it as of the creation time,
         // so that a replay returns identical JSON from the batch endpoint and the single-request endpoint.
-        let signer = self.ticket_keys.url_signer(reservation.created_at);
+        let signer = self.stream_url_keys.url_signer(reservation.created_at);
         let mut map = serializer.serialize_map(None)?;
         map.serialize_entry("status", &201)?;
         map.serialize_entry(

@@ -57,7 +57,7 @@ struct WaitingListEventJson<'a> {
     created_at: Timestamp,
     #[schema(schema_with = schemas::buyer_id)]
     buyer_id: &'a str,
-    #[schema(schema_with = schemas::group)]
+    #[schema(schema_with = schemas::product_group_id)]
     group: &'a str,
     /// The product of a waitlist or draw entry.
     #[schema(required)]
@@ -117,9 +117,9 @@ impl<'a> EventJson<'a> {
                 EventPayloadJson::Dispute(DisputeJson::new(&view.dispute, &view.order))
             }
             EventPayload::Return(returned) => EventPayloadJson::Return((&**returned).into()),
-            EventPayload::WaitingList(access) => {
-                let data = WaitingListEventJson::new(shard, event, access);
-                match EventType::from_waiting_list_event(access) {
+            EventPayload::WaitingList(list_event) => {
+                let data = WaitingListEventJson::new(shard, event, list_event);
+                match EventType::from_waiting_list_event(list_event) {
                     EventType::Admission => EventPayloadJson::Admission(data),
                     EventType::Offer => EventPayloadJson::Offer(data),
                     EventType::DrawWin => EventPayloadJson::DrawWin(data),
@@ -238,7 +238,7 @@ impl EventType {
             EventPayload::Refund(_) => EventType::Refund,
             EventPayload::Dispute(_) => EventType::Dispute,
             EventPayload::Return(_) => EventType::Return,
-            EventPayload::WaitingList(access) => EventType::from_waiting_list_event(access),
+            EventPayload::WaitingList(list_event) => EventType::from_waiting_list_event(list_event),
             EventPayload::Erasure(_) => return None,
         })
     }

@@ -19,5 +19,5 @@ pub(crate) use product::{AdjustmentJson, GroupChangeJson, ProductJson, StockJson
 pub(crate) use reservation::ReservationJson;
 pub(crate) use sale_page::{SalePageJson, SalePageStockJson};
 pub(crate) use stats::StatsJson;
-pub(crate) use waiting_lists::{AccessModeJson, DrawEntryJson, QueuePlaceJson, WaitlistEntryJson};
+pub(crate) use waiting_lists::{DrawEntryJson, QueuePlaceJson, SaleModeJson, WaitlistEntryJson};
 pub(crate) use waiting_lists_public::{DrawJson, QueueStatusJson};

@@ -126,13 +126,15 @@ impl<'a> PaymentJson<'a> {
         audience: ResponseAudience,
     ) -> Option<PaymentJson<'a>> {
         match &reservation.payment {
-            Some(payment) => Some(provider_payment(payment, reservation.price.amount, audience)),
-            None => (reservation.status == ReservationStatus::Paying).then(|| external_payment(reservation)),
+            Some(payment) => Some(provider_payment_json(payment, reservation.price.amount, audience)),
+            None => {
+                (reservation.status == ReservationStatus::Paying).then(|| external_payment_json(reservation))
+            }
         }
     }
 }
 
-fn provider_payment(payment: &PaymentView, total: u64, audience: ResponseAudience) -> PaymentJson<'_> {
+fn provider_payment_json(payment: &PaymentView, total: u64, audience: ResponseAudience) -> PaymentJson<'_> {
     PaymentJson {
         status: payment.status.api_name(),
         attempt: payment.attempt,
@@ -166,7 +168,7 @@ fn payment_error_json(error: &PaymentError) -> PaymentErrorJson<'_> {
 }
 
 /// Returns placeholder values for a payment that the merchant collects outside this server.
-fn external_payment(reservation: &ReservationView) -> PaymentJson<'_> {
+fn external_payment_json(reservation: &ReservationView) -> PaymentJson<'_> {
     PaymentJson {
         status: "processing",
         attempt: 1,

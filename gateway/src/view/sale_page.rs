@@ -20,7 +20,7 @@ use crate::{schemas, time};
 #[derive(Serialize, ToSchema)]
 #[schema(as = SalePage)]
 pub(crate) struct SalePageJson<'a> {
-    #[schema(schema_with = schemas::group)]
+    #[schema(schema_with = schemas::product_group_id)]
     group: &'a str,
     shop: &'a ShopProfile,
     #[schema(inline)]

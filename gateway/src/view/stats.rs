@@ -130,7 +130,7 @@ struct RevenueJson<'a> {
 #[derive(Serialize, ToSchema)]
 #[schema(as = GroupStats)]
 struct GroupStatsJson<'a> {
-    #[schema(schema_with = schemas::group)]
+    #[schema(schema_with = schemas::product_group_id)]
     group: &'a str,
     /// The name of the group's first product.
     name: &'a str,

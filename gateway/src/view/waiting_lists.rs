@@ -14,8 +14,8 @@ use crate::schemas;
 /// The way in which buyers get a group's units.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Access)]
-pub(crate) struct AccessModeJson<'a> {
-    #[schema(schema_with = schemas::group)]
+pub(crate) struct SaleModeJson<'a> {
+    #[schema(schema_with = schemas::product_group_id)]
     group: &'a str,
     #[schema(schema_with = schemas::enum_of::<SaleModeKind>)]
     mode: &'static str,
@@ -29,14 +29,14 @@ pub(crate) struct AccessModeJson<'a> {
     waitlisted: u64,
 }
 
-impl<'a> From<&'a WaitingListsView> for AccessModeJson<'a> {
-    fn from(access: &'a WaitingListsView) -> AccessModeJson<'a> {
-        AccessModeJson {
-            group: &access.group,
-            mode: access.mode.api_name(),
-            queue: access.queue.as_ref().map(QueueJson::from),
-            draw: access.draw.as_ref().map(DrawJson::from),
-            waitlisted: access.waitlisted_count,
+impl<'a> From<&'a WaitingListsView> for SaleModeJson<'a> {
+    fn from(view: &'a WaitingListsView) -> SaleModeJson<'a> {
+        SaleModeJson {
+            group: &view.group,
+            mode: view.mode.api_name(),
+            queue: view.queue.as_ref().map(QueueJson::from),
+            draw: view.draw.as_ref().map(DrawJson::from),
+            waitlisted: view.waitlisted_count,
         }
     }
 }
@@ -95,9 +95,9 @@ impl<'a> From<&'a QueueView> for QueueJson<'a> {
 #[derive(Serialize, ToSchema)]
 #[schema(as = Place)]
 pub(crate) struct QueuePlaceJson<'a> {
-    #[schema(schema_with = schemas::group)]
+    #[schema(schema_with = schemas::product_group_id)]
     group: &'a str,
-    #[schema(schema_with = schemas::place_status)]
+    #[schema(schema_with = schemas::queue_entry_status)]
     status: &'static str,
     /// `ahead` plus one.
     #[schema(required)]
@@ -238,7 +238,7 @@ impl<'a> WaitlistEntryJson<'a> {
 #[derive(Serialize, ToSchema)]
 #[schema(as = DrawEntry)]
 pub(crate) struct DrawEntryJson<'a> {
-    #[schema(schema_with = schemas::group)]
+    #[schema(schema_with = schemas::product_group_id)]
     group: &'a str,
     /// The entry's identifier in the draw's proof: 32 random bytes in hexadecimal.
     ticket: String,

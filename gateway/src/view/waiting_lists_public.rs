@@ -13,7 +13,7 @@ use crate::schemas;
 #[derive(Serialize, ToSchema)]
 #[schema(as = QueueStatus)]
 pub(crate) struct QueueStatusJson<'a> {
-    #[schema(schema_with = schemas::group)]
+    #[schema(schema_with = schemas::product_group_id)]
     group: &'a str,
     #[schema(schema_with = schemas::enum_of::<SaleModeKind>)]
     mode: &'static str,
@@ -36,12 +36,12 @@ pub(crate) struct QueueStatusJson<'a> {
 }
 
 impl<'a> From<&'a WaitingListsView> for QueueStatusJson<'a> {
-    fn from(access: &'a WaitingListsView) -> QueueStatusJson<'a> {
-        let queue = access.queue.as_ref();
+    fn from(waiting_lists: &'a WaitingListsView) -> QueueStatusJson<'a> {
+        let queue = waiting_lists.queue.as_ref();
         let wait = queue.and_then(|queue| queue.estimated_wait(queue.waiting_count));
         QueueStatusJson {
-            group: &access.group,
-            mode: access.mode.api_name(),
+            group: &waiting_lists.group,
+            mode: waiting_lists.mode.api_name(),
             state: queue.map(|queue| queue.state.api_name()),
             waiting: queue.map(|queue| queue.waiting_count),
             admitted_total: queue.map(|queue| queue.admitted_total),
@@ -56,7 +56,7 @@ impl<'a> From<&'a WaitingListsView> for QueueStatusJson<'a> {
 #[derive(Serialize, ToSchema)]
 #[schema(as = Draw)]
 pub(crate) struct DrawJson<'a> {
-    #[schema(schema_with = schemas::group)]
+    #[schema(schema_with = schemas::product_group_id)]
     group: &'a str,
     #[schema(schema_with = schemas::enum_of::<DrawPhase>)]
     status: &'static str,

@@ -28,7 +28,7 @@ async fn assert_responsive(address: SocketAddr) {
         move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             runtime.expect("runtime builds").block_on(async {
-                let (_shop, server) = start_default_server().await;
+                let (_fixture, server) = start_default_server().await;
                 let latency = p99_latency(server.address, || !stop.load(Relaxed)).await;
                 server.stop().await;
                 latency
@@ -69,12 +69,12 @@ fn raise_open_file_limit() -> usize {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slowloris_clients_are_disconnected() {
     let timeout = Duration::from_secs(1);
-    let (_shop, server) =
+    let (_fixture, server) =
         start_server(ConnectionConfig { header_read_timeout: timeout, ..ConnectionConfig::default() }).await;
     let address = server.address;
-    let mut slow = JoinSet::new();
+    let mut slow_clients = JoinSet::new();
     for _ in 0..300 {
-        slow.spawn(async move {
+        slow_clients.spawn(async move {
             let (started_at, mut conn) = (Instant::now(), RawConnection::connect(address).await);
             let mut is_open = conn.try_send("GET /healthz HTTP/1.1\r\nX: ").await;
             while is_open {
@@ -85,7 +85,7 @@ async fn slowloris_clients_are_disconnected() {
         });
     }
     assert_responsive(address).await;
-    for open_for in slow.join_all().await {
+    for open_for in slow_clients.join_all().await {
         assert!(open_for < timeout * 5, "a slow client stayed connected for {open_for:?}");
     }
     server.stop().await;
@@ -98,7 +98,7 @@ async fn idle_connections_do_not_slow_other_clients() {
     if idle_count < 10_000 {
         eprintln!("using only {idle_count} connections because of the open-file limit");
     }
-    let (_shop, server) = start_default_server().await;
+    let (_fixture, server) = start_default_server().await;
     let mut conns = Vec::with_capacity(idle_count);
     for _ in 0..idle_count {
         conns.push(server.connect().await);
@@ -113,8 +113,8 @@ async fn idle_connections_do_not_slow_other_clients() {
 #[tokio::test]
 async fn connections_per_ip_are_limited() {
     let limits = LimiterConfig { connections_per_ip: 2, ..LimiterConfig::default() };
-    let shop = GatewayFixture::new(Config { limits, ..test_config(BuyerAuth::Open) });
-    let server = TestServer::start(&shop).await;
+    let fixture = GatewayFixture::new(Config { limits, ..test_config(BuyerAuth::Open) });
+    let server = TestServer::start(&fixture).await;
     let mut first = server.connect().await;
     let mut second = server.connect().await;
     for conn in [&mut first, &mut second] {
@@ -132,8 +132,8 @@ async fn connections_per_ip_are_limited() {
 #[tokio::test]
 async fn unparsable_connections_are_rate_limited() {
     let limits = LimiterConfig { per_ip: "5/h".parse().ok(), ..LimiterConfig::default() };
-    let shop = GatewayFixture::new(Config { limits, ..test_config(BuyerAuth::Open) });
-    let server = TestServer::start(&shop).await;
+    let fixture = GatewayFixture::new(Config { limits, ..test_config(BuyerAuth::Open) });
+    let server = TestServer::start(&fixture).await;
     let mut rejected_as_invalid = 0;
     loop {
         let mut conn = server.connect().await;
@@ -151,7 +151,7 @@ async fn unparsable_connections_are_rate_limited() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn header_flood_is_rejected() {
-    let (_shop, server) = start_default_server().await;
+    let (_fixture, server) = start_default_server().await;
     let address = server.address;
     let flood = tokio::spawn(async move {
         for _ in 0..200 {
@@ -169,7 +169,7 @@ async fn header_flood_is_rejected() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_json_flood_is_rejected() {
-    let (shop, server) = start_default_server().await;
+    let (fixture, server) = start_default_server().await;
     let address = server.address;
     let flood = tokio::spawn(async move {
         let nested = format!("{{\"quantity\":{}", "[".repeat(16_000));
@@ -184,67 +184,78 @@ async fn invalid_json_flood_is_rejected() {
     });
     assert_responsive(address).await;
     flood.await.expect("every request is refused");
-    assert_eq!(shop.stock_counts("phone").await, [10, 10, 0, 0]);
+    assert_eq!(fixture.stock_counts("phone").await, [10, 10, 0, 0]);
     server.stop().await;
 }
 
 /// Builds a reservation request followed by a second one, which is executed only if the server misjudges
 /// where the first one ends.
-fn request_with_smuggled_attempt(headers: &str, body: &str) -> String {
+fn request_with_smuggled_reservation(headers: &str, body: &str) -> String {
     format!("{}{headers}\r\n{body}{}", raw_reservation_head("b-1"), raw_reservation_request("smuggled"))
 }
 
 #[tokio::test]
 async fn request_smuggling_is_prevented() {
-    let (shop, server) = start_default_server().await;
+    let (fixture, server) = start_default_server().await;
     let chunked = "e\r\n{\"quantity\":1}\r\n0\r\n\r\n";
     for (name, request, status) in [
         (
             "Content-Length, then chunked",
-            request_with_smuggled_attempt("Content-Length: 4\r\nTransfer-Encoding: chunked\r\n", chunked),
+            request_with_smuggled_reservation("Content-Length: 4\r\nTransfer-Encoding: chunked\r\n", chunked),
             201,
         ),
         (
             "chunked, then Content-Length",
-            request_with_smuggled_attempt("Transfer-Encoding: chunked\r\nContent-Length: 4\r\n", chunked),
+            request_with_smuggled_reservation("Transfer-Encoding: chunked\r\nContent-Length: 4\r\n", chunked),
             201,
         ),
         (
             "two Content-Length headers",
-            request_with_smuggled_attempt("Content-Length: 14\r\nContent-Length: 0\r\n", "{\"quantity\":1}"),
+            request_with_smuggled_reservation(
+                "Content-Length: 14\r\nContent-Length: 0\r\n",
+                "{\"quantity\":1}",
+            ),
             400,
         ),
         (
             "two values in Content-Length",
-            request_with_smuggled_attempt("Content-Length: 14, 0\r\n", "{\"quantity\":1}"),
+            request_with_smuggled_reservation("Content-Length: 14, 0\r\n", "{\"quantity\":1}"),
             400,
         ),
         (
             "signed Content-Length",
-            request_with_smuggled_attempt("Content-Length: +14\r\n", "{\"quantity\":1}"),
+            request_with_smuggled_reservation("Content-Length: +14\r\n", "{\"quantity\":1}"),
             400,
         ),
         (
             "chunked is not the last coding",
-            request_with_smuggled_attempt("Transfer-Encoding: chunked, identity\r\n", chunked),
+            request_with_smuggled_reservation("Transfer-Encoding: chunked, identity\r\n", chunked),
             400,
         ),
-        ("an unknown coding", request_with_smuggled_attempt("Transfer-Encoding: xchunked\r\n", chunked), 400),
+        (
+            "an unknown coding",
+            request_with_smuggled_reservation("Transfer-Encoding: xchunked\r\n", chunked),
+            400,
+        ),
         (
             "a space before the colon",
-            request_with_smuggled_attempt("Transfer-Encoding : chunked\r\n", chunked),
+            request_with_smuggled_reservation("Transfer-Encoding : chunked\r\n", chunked),
             400,
         ),
         (
             "a folded line",
-            request_with_smuggled_attempt("X: y\r\n Transfer-Encoding: chunked\r\n", chunked),
+            request_with_smuggled_reservation("X: y\r\n Transfer-Encoding: chunked\r\n", chunked),
             400,
         ),
-        ("a bare CR", request_with_smuggled_attempt("X: y\rTransfer-Encoding: chunked\r\n", chunked), 400),
-        ("a NUL", request_with_smuggled_attempt("X: y\0\r\n", chunked), 400),
+        (
+            "a bare CR",
+            request_with_smuggled_reservation("X: y\rTransfer-Encoding: chunked\r\n", chunked),
+            400,
+        ),
+        ("a NUL", request_with_smuggled_reservation("X: y\0\r\n", chunked), 400),
         (
             "invalid chunk size",
-            request_with_smuggled_attempt("Transfer-Encoding: chunked\r\n", "0x0\r\n\r\n"),
+            request_with_smuggled_reservation("Transfer-Encoding: chunked\r\n", "0x0\r\n\r\n"),
             400,
         ),
     ] {
@@ -253,17 +264,17 @@ async fn request_smuggling_is_prevented() {
         assert_eq!(conn.expect_response().await.0, status, "{name}");
         assert!(conn.is_closed().await, "{name}: the connection must close before the smuggled request");
         if status == 201 {
-            let id = newest_reservation_id(&shop, "b-1").await;
-            shop.delete(&format!("/v1/reservations/{id}")).buyer("b-1").await.assert_status(200);
+            let id = newest_reservation_id(&fixture, "b-1").await;
+            fixture.delete(&format!("/v1/reservations/{id}")).buyer("b-1").await.assert_status(200);
         }
-        assert_eq!(shop.stock_counts("phone").await, [10, 10, 0, 0], "{name}");
+        assert_eq!(fixture.stock_counts("phone").await, [10, 10, 0, 0], "{name}");
     }
     server.stop().await;
 }
 
 #[tokio::test]
 async fn host_and_transfer_encoding_are_validated() {
-    let (_shop, server) = start_default_server().await;
+    let (_fixture, server) = start_default_server().await;
     for (head, status) in [
         ("GET /healthz HTTP/1.1\r\n", 400),
         ("GET /healthz HTTP/1.1\r\nHost: shop\r\nHost: other\r\n", 400),
@@ -285,14 +296,14 @@ async fn host_and_transfer_encoding_are_validated() {
 }
 
 /// Returns the id of a buyer's newest reservation.
-async fn newest_reservation_id(shop: &GatewayFixture, buyer: &str) -> String {
-    let list = shop.get("/v1/reservations?limit=1").buyer(buyer).await.assert_status(200);
+async fn newest_reservation_id(fixture: &GatewayFixture, buyer: &str) -> String {
+    let list = fixture.get("/v1/reservations?limit=1").buyer(buyer).await.assert_status(200);
     list["data"][0]["id"].as_str().expect("valid id").to_owned()
 }
 
 #[tokio::test]
 async fn path_traversal_and_odd_targets_reach_no_other_route() {
-    let (_shop, server) = start_default_server().await;
+    let (_fixture, server) = start_default_server().await;
     for (target, status) in [
         ("/healthz/../metrics", 404),
         ("/v1/webhooks/../products", 404),
@@ -322,7 +333,7 @@ async fn path_traversal_and_odd_targets_reach_no_other_route() {
 
 #[tokio::test]
 async fn duplicate_or_non_ascii_headers_are_rejected() {
-    let (shop, server) = start_default_server().await;
+    let (fixture, server) = start_default_server().await;
     let body = "Content-Length: 14\r\n\r\n{\"quantity\":1}";
     for header in [
         "Buyer-Id: b-2",
@@ -344,14 +355,14 @@ async fn duplicate_or_non_ascii_headers_are_rejected() {
         conn.try_send([head, header, b"\r\n", body.as_bytes()].concat()).await;
         assert_eq!(conn.expect_response().await.0, 400);
     }
-    assert_eq!(shop.stock_counts("phone").await, [10, 10, 0, 0]);
+    assert_eq!(fixture.stock_counts("phone").await, [10, 10, 0, 0]);
     server.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_that_never_reads_is_disconnected() {
     let timeout = Duration::from_millis(500);
-    let (_shop, server) =
+    let (_fixture, server) =
         start_server(ConnectionConfig { response_read_timeout: timeout, ..ConnectionConfig::default() })
             .await;
     let address = server.address;
@@ -370,7 +381,7 @@ async fn client_that_never_reads_is_disconnected() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn partial_requests_have_no_effect() {
-    let (shop, server) = start_default_server().await;
+    let (fixture, server) = start_default_server().await;
     let address = server.address;
     let clients = tokio::spawn(async move {
         for len in 1..raw_reservation_request("b").len() {
@@ -385,6 +396,6 @@ async fn partial_requests_have_no_effect() {
     });
     assert_responsive(address).await;
     clients.await.expect("task does not panic");
-    assert_eq!(shop.stock_counts("phone").await, [10, 10, 0, 0]);
+    assert_eq!(fixture.stock_counts("phone").await, [10, 10, 0, 0]);
     assert_eq!(server.stop().await.aborted_connections, 0);
 }

@@ -13,18 +13,18 @@ const ADMISSIONS_PATH: &str = "/v1/groups/shoe/queue/admissions";
 pub(crate) const QUEUE_PATH: &str = "/v1/groups/shoe/queue";
 
 /// Creates the product `shoe.42`, and sets the access mode of its product group `shoe` to `settings`.
-pub(crate) async fn with_shoe_group_in_mode(shop: GatewayFixture, settings: Value) -> GatewayFixture {
-    shop.create_product("shoe.42", json!({})).await;
-    set_access_mode(&shop, &settings).await.assert_status(200);
-    shop
+pub(crate) async fn with_shoe_group_in_mode(gateway: GatewayFixture, settings: Value) -> GatewayFixture {
+    gateway.create_product("shoe.42", json!({})).await;
+    set_access_mode(&gateway, &settings).await.assert_status(200);
+    gateway
 }
 
-pub(crate) fn set_access_mode(shop: &GatewayFixture, settings: &Value) -> TestRequest {
-    shop.put(ACCESS_MODE_PATH).token(ADMIN_TOKEN).json(settings)
+pub(crate) fn set_access_mode(gateway: &GatewayFixture, settings: &Value) -> TestRequest {
+    gateway.put(ACCESS_MODE_PATH).token(ADMIN_TOKEN).json(settings)
 }
 
-pub(crate) fn patch_queue(shop: &GatewayFixture, settings: &Value) -> TestRequest {
-    TestRequest::new(&shop.app, Method::PATCH, ACCESS_MODE_PATH).token(ADMIN_TOKEN).json(settings)
+pub(crate) fn patch_queue(gateway: &GatewayFixture, settings: &Value) -> TestRequest {
+    TestRequest::new(&gateway.app, Method::PATCH, ACCESS_MODE_PATH).token(ADMIN_TOKEN).json(settings)
 }
 
 /// Returns the settings of a queue that admits one buyer at a time.
@@ -33,30 +33,30 @@ pub(crate) fn one_slot_queue_settings() -> Value {
 }
 
 /// Returns a timestamp in the API's format that is `seconds` ahead of the test backend's clock.
-pub(crate) fn timestamp_after_secs(shop: &GatewayFixture, seconds: u64) -> String {
-    let UnixMillis(now_ms) = shop.backend.now();
+pub(crate) fn timestamp_after_secs(gateway: &GatewayFixture, seconds: u64) -> String {
+    let UnixMillis(now_ms) = gateway.backend.now();
     let time = std::time::UNIX_EPOCH + std::time::Duration::from_millis(now_ms + seconds * 1_000);
     humantime::format_rfc3339_millis(time).to_string()
 }
 
 #[tokio::test]
-async fn mode_is_open_until_set() {
-    let shop = open_auth_gateway();
-    shop.get(ACCESS_MODE_PATH).token(VIEWER_TOKEN).await.assert_problem_detail(
+async fn access_mode_defaults_to_open() {
+    let gateway = open_auth_gateway();
+    gateway.get(ACCESS_MODE_PATH).token(VIEWER_TOKEN).await.assert_problem_detail(
         404,
         "not_found",
         &["no products"],
     );
-    set_access_mode(&shop, &one_slot_queue_settings()).await.assert_problem_detail(
+    set_access_mode(&gateway, &one_slot_queue_settings()).await.assert_problem_detail(
         404,
         "not_found",
         &["no products"],
     );
-    shop.create_product("shoe.42", json!({})).await;
+    gateway.create_product("shoe.42", json!({})).await;
     let open = json!({ "group": "shoe", "mode": "open", "queue": null, "draw": null, "waitlisted": 0 });
-    assert_eq!(shop.get(ACCESS_MODE_PATH).token(VIEWER_TOKEN).await.assert_status(200), open);
+    assert_eq!(gateway.get(ACCESS_MODE_PATH).token(VIEWER_TOKEN).await.assert_status(200), open);
 
-    let access = set_access_mode(&shop, &one_slot_queue_settings())
+    let access = set_access_mode(&gateway, &one_slot_queue_settings())
         .idempotency_key("ignored")
         .await
         .assert_status(200);
@@ -66,9 +66,9 @@ async fn mode_is_open_until_set() {
         "active": 0, "admitted_total": 0, "no_show_total": 0, "seed": null,
     });
     assert_eq!((&access["mode"], &access["queue"]), (&json!("queue"), &defaults));
-    assert_eq!(shop.get(ACCESS_MODE_PATH).token(VIEWER_TOKEN).await.assert_status(200), access);
+    assert_eq!(gateway.get(ACCESS_MODE_PATH).token(VIEWER_TOKEN).await.assert_status(200), access);
     assert_eq!(
-        set_access_mode(&shop, &json!({ "mode": "open" }))
+        set_access_mode(&gateway, &json!({ "mode": "open" }))
             .idempotency_key("ignored")
             .await
             .assert_status(200),
@@ -77,30 +77,30 @@ async fn mode_is_open_until_set() {
 }
 
 #[tokio::test]
-async fn changes_require_the_admin_role() {
-    let shop = with_shoe_group_in_mode(open_auth_gateway(), one_slot_queue_settings()).await;
+async fn access_mode_and_queue_changes_require_the_admin_role() {
+    let gateway = with_shoe_group_in_mode(open_auth_gateway(), one_slot_queue_settings()).await;
     let requests = || {
         [
-            shop.put(ACCESS_MODE_PATH).json(&one_slot_queue_settings()),
-            TestRequest::new(&shop.app, Method::PATCH, ACCESS_MODE_PATH).json(&json!({ "paused": true })),
-            shop.post(ADMISSIONS_PATH).json(&json!({ "buyer_ids": ["ann"] })),
-            shop.delete("/v1/groups/shoe/queue/buyers/ann"),
-            shop.delete("/v1/products/shoe.42/waitlist/entries"),
+            gateway.put(ACCESS_MODE_PATH).json(&one_slot_queue_settings()),
+            TestRequest::new(&gateway.app, Method::PATCH, ACCESS_MODE_PATH).json(&json!({ "paused": true })),
+            gateway.post(ADMISSIONS_PATH).json(&json!({ "buyer_ids": ["ann"] })),
+            gateway.delete("/v1/groups/shoe/queue/buyers/ann"),
+            gateway.delete("/v1/products/shoe.42/waitlist/entries"),
         ]
     };
     for request in requests() {
         request.token(SERVICE_TOKEN).await.assert_problem(403, "forbidden");
     }
-    for request in requests().into_iter().chain([shop.get(ACCESS_MODE_PATH)]) {
+    for request in requests().into_iter().chain([gateway.get(ACCESS_MODE_PATH)]) {
         request.buyer("ann").await.assert_problem(401, "unauthenticated");
     }
 }
 
 #[tokio::test]
-async fn invalid_settings_name_the_field() {
-    let shop = with_shoe_group_in_mode(open_auth_gateway(), json!({ "mode": "open" })).await;
-    shop.backend.use_default_beacon();
-    let (soon, later) = (timestamp_after_secs(&shop, 60), timestamp_after_secs(&shop, 120));
+async fn error_for_invalid_settings_names_the_field() {
+    let gateway = with_shoe_group_in_mode(open_auth_gateway(), json!({ "mode": "open" })).await;
+    gateway.backend.use_default_beacon();
+    let (soon, later) = (timestamp_after_secs(&gateway, 60), timestamp_after_secs(&gateway, 120));
     for (settings, fragment) in [
         (json!({}), "`mode` is missing"),
         (json!({ "mode": "lottery" }), "`mode` must be one of"),
@@ -121,50 +121,51 @@ async fn invalid_settings_name_the_field() {
         (json!({ "mode": "draw", "closes_at": soon, "draw_delay_seconds": 604_801 }), "`draw_delay_seconds`"),
         (json!({ "mode": "draw", "closes_at": soon, "offer_seconds": 0 }), "`offer_seconds`"),
     ] {
-        set_access_mode(&shop, &settings).await.assert_invalid_request(&[fragment]);
+        set_access_mode(&gateway, &settings).await.assert_invalid_request(&[fragment]);
     }
-    set_access_mode(&shop, &one_slot_queue_settings())
+    set_access_mode(&gateway, &one_slot_queue_settings())
         .header("If-Match", "\"1\"")
         .await
         .assert_invalid_request(&["no revision"]);
 }
 
 #[tokio::test]
-async fn discarding_buyers_requires_force() {
-    let shop = with_shoe_group_in_mode(open_auth_gateway(), one_slot_queue_settings()).await;
+async fn mode_change_that_discards_waiting_buyers_requires_force() {
+    let gateway = with_shoe_group_in_mode(open_auth_gateway(), one_slot_queue_settings()).await;
     for buyer in ["ann", "bob", "cy"] {
-        shop.post(QUEUE_PATH).buyer(buyer).await.assert_status(200);
+        gateway.post(QUEUE_PATH).buyer(buyer).await.assert_status(200);
     }
-    let refused = set_access_mode(&shop, &json!({ "mode": "open" })).await;
+    let refused = set_access_mode(&gateway, &json!({ "mode": "open" })).await;
     refused.assert_problem_detail(409, "buyers_waiting", &["force"]);
     assert_eq!(refused.json()["waiting"], 2);
-    let wider = set_access_mode(&shop, &json!({ "mode": "queue", "max_active": 2 })).await.assert_status(200);
+    let wider =
+        set_access_mode(&gateway, &json!({ "mode": "queue", "max_active": 2 })).await.assert_status(200);
     assert_eq!((&wider["queue"]["active"], &wider["queue"]["waiting"]), (&json!(2), &json!(1)));
-    set_access_mode(&shop, &json!({ "mode": "open", "force": true })).await.assert_status(200);
-    assert_eq!(shop.get(QUEUE_PATH).buyer("cy").await.assert_problem(409, "conflict")["mode"], "open");
+    set_access_mode(&gateway, &json!({ "mode": "open", "force": true })).await.assert_status(200);
+    assert_eq!(gateway.get(QUEUE_PATH).buyer("cy").await.assert_problem(409, "conflict")["mode"], "open");
 }
 
 #[tokio::test]
 async fn patch_keeps_omitted_settings_and_resets_null_ones() {
-    let shop = with_shoe_group_in_mode(open_auth_gateway(), one_slot_queue_settings()).await;
+    let gateway = with_shoe_group_in_mode(open_auth_gateway(), one_slot_queue_settings()).await;
     let settings = json!({
         "max_active": 7, "admit_per_minute": 60, "admission_seconds": 30, "max_waiting": 9, "paused": true,
         "message": "Back soon",
     });
-    patch_queue(&shop, &settings).await.assert_status(200);
-    let mut expected = patch_queue(&shop, &json!({})).await.assert_status(200)["queue"].take();
+    patch_queue(&gateway, &settings).await.assert_status(200);
+    let mut expected = patch_queue(&gateway, &json!({})).await.assert_status(200)["queue"].take();
     for (name, value) in settings.as_object().expect("an object") {
         assert_eq!(&expected[name], value, "{name}");
     }
     let nulls = json!({ "admit_per_minute": null, "message": null, "admission_seconds": null });
     (expected["admit_per_minute"], expected["message"]) = (Value::Null, Value::Null);
     expected["admission_seconds"] = json!(300);
-    assert_eq!(patch_queue(&shop, &nulls).await.assert_status(200)["queue"], expected);
+    assert_eq!(patch_queue(&gateway, &nulls).await.assert_status(200)["queue"], expected);
 
-    patch_queue(&shop, &json!({ "max_active": null })).await.assert_invalid_request(&["`max_active`"]);
-    patch_queue(&shop, &json!({ "mode": "open" })).await.assert_invalid_request(&["unknown field `mode`"]);
-    set_access_mode(&shop, &json!({ "mode": "open" })).await.assert_status(200);
-    patch_queue(&shop, &json!({ "paused": true })).await.assert_problem_detail(
+    patch_queue(&gateway, &json!({ "max_active": null })).await.assert_invalid_request(&["`max_active`"]);
+    patch_queue(&gateway, &json!({ "mode": "open" })).await.assert_invalid_request(&["unknown field `mode`"]);
+    set_access_mode(&gateway, &json!({ "mode": "open" })).await.assert_status(200);
+    patch_queue(&gateway, &json!({ "paused": true })).await.assert_problem_detail(
         409,
         "conflict",
         &["`open`", "PUT"],
@@ -172,20 +173,20 @@ async fn patch_keeps_omitted_settings_and_resets_null_ones() {
 }
 
 #[tokio::test]
-async fn retrieved_draw_can_be_edited_without_changing_its_round() {
+async fn editing_a_lottery_draw_keeps_its_entries_and_beacon_round() {
     for delay in [1, 604_800] {
-        let shop = with_shoe_group_in_mode(open_auth_gateway(), json!({ "mode": "open" })).await;
+        let gateway = with_shoe_group_in_mode(open_auth_gateway(), json!({ "mode": "open" })).await;
         let settings =
             json!({ "mode": "draw", "closes_at": "2099-01-01T00:00:00.250Z", "draw_delay_seconds": delay });
-        let draw = set_access_mode(&shop, &settings).await.assert_status(200)["draw"].take();
+        let draw = set_access_mode(&gateway, &settings).await.assert_status(200)["draw"].take();
         assert_eq!(draw["round"], 4_070_908_800_u64 + delay + 1);
-        let entry = shop.post("/v1/groups/shoe/draw/entries").json(&json!({ "product_id": "shoe.42" }));
+        let entry = gateway.post("/v1/groups/shoe/draw/entries").json(&json!({ "product_id": "shoe.42" }));
         entry.buyer("ann").await.assert_status(200);
         let edited = json!({
             "mode": "draw", "closes_at": draw["closes_at"], "opens_at": draw["opens_at"],
             "draw_delay_seconds": draw["draw_delay_seconds"], "offer_seconds": 90, "message": "Good luck",
         });
-        let edited = set_access_mode(&shop, &edited).await.assert_status(200)["draw"].take();
+        let edited = set_access_mode(&gateway, &edited).await.assert_status(200)["draw"].take();
         let fields = ["round", "entries", "offer_seconds", "message"].map(|name| edited[name].clone());
         assert_eq!(fields, [draw["round"].clone(), json!(1), json!(90), json!("Good luck")]);
     }
@@ -193,16 +194,16 @@ async fn retrieved_draw_can_be_edited_without_changing_its_round() {
 
 #[tokio::test]
 async fn buyers_admitted_by_an_operator_can_buy_before_the_queue_opens() {
-    let shop = open_auth_gateway();
+    let gateway = open_auth_gateway();
     let settings =
-        json!({ "mode": "queue", "max_active": 1, "opens_at": timestamp_after_secs(&shop, 3_600) });
-    let shop = with_shoe_group_in_mode(shop, settings).await;
-    let admit = |body: Value| shop.post(ADMISSIONS_PATH).token(ADMIN_TOKEN).json(&body);
-    let expires_at = timestamp_after_secs(&shop, 60);
+        json!({ "mode": "queue", "max_active": 1, "opens_at": timestamp_after_secs(&gateway, 3_600) });
+    let gateway = with_shoe_group_in_mode(gateway, settings).await;
+    let admit = |body: Value| gateway.post(ADMISSIONS_PATH).token(ADMIN_TOKEN).json(&body);
+    let expires_at = timestamp_after_secs(&gateway, 60);
     admit(json!({ "buyer_ids": ["ann"], "expires_at": expires_at })).await.assert_status(200);
-    assert_eq!(shop.get(QUEUE_PATH).buyer("ann").await.assert_status(200)["expires_at"], expires_at);
-    shop.reservation_request("shoe.42", "ann", "k", 1).await.assert_status(201);
-    shop.reservation_request("shoe.42", "bob", "k", 1).await.assert_problem(403, "not_admitted");
+    assert_eq!(gateway.get(QUEUE_PATH).buyer("ann").await.assert_status(200)["expires_at"], expires_at);
+    gateway.reservation_request("shoe.42", "ann", "k", 1).await.assert_status(201);
+    gateway.reservation_request("shoe.42", "bob", "k", 1).await.assert_problem(403, "not_admitted");
 
     let longest_ids = |count| (0..count).map(|number| format!("{number:0>255}")).collect::<Vec<_>>();
     admit(json!({ "buyer_ids": longest_ids(1_000) })).await.assert_status(200);
@@ -218,15 +219,15 @@ async fn buyers_admitted_by_an_operator_can_buy_before_the_queue_opens() {
 }
 
 #[tokio::test]
-async fn removing_a_buyer_frees_the_slot() {
-    let shop = with_shoe_group_in_mode(open_auth_gateway(), one_slot_queue_settings()).await;
+async fn removing_an_admitted_buyer_admits_the_next_one() {
+    let gateway = with_shoe_group_in_mode(open_auth_gateway(), one_slot_queue_settings()).await;
     for buyer in ["a/n%n", "bob"] {
-        shop.post(QUEUE_PATH).buyer(buyer).await.assert_status(200);
+        gateway.post(QUEUE_PATH).buyer(buyer).await.assert_status(200);
     }
-    let remove = |id: &str| shop.delete(&format!("/v1/groups/shoe/queue/buyers/{id}")).token(ADMIN_TOKEN);
+    let remove = |id: &str| gateway.delete(&format!("/v1/groups/shoe/queue/buyers/{id}")).token(ADMIN_TOKEN);
     assert_eq!(remove("a%2Fn%25n").await.status, 204);
     remove("a%2Fn%25n").await.assert_problem(404, "not_found");
     remove("two%20words").await.assert_invalid_request(&["buyer id"]);
     remove("%FF").await.assert_invalid_request(&["buyer id"]);
-    assert_eq!(shop.get(QUEUE_PATH).buyer("bob").await.assert_status(200)["status"], "admitted");
+    assert_eq!(gateway.get(QUEUE_PATH).buyer("bob").await.assert_status(200)["status"], "admitted");
 }

@@ -35,7 +35,7 @@ pub(crate) fn api_reference_sections() -> Vec<(String, &'static str)> {
 }
 
 #[tokio::test]
-async fn reference_matches_router() {
+async fn api_reference_lists_exactly_the_served_routes() {
     let routes = home_page_routes().await;
     assert!(routes.len() > 30, "{routes:?}");
     let documented: Vec<String> = api_reference_sections().into_iter().map(|(route, _)| route).collect();
@@ -62,19 +62,19 @@ fn every_route_has_an_example() {
 }
 
 #[test]
-fn every_code_is_documented() {
+fn every_error_code_is_documented() {
     for code in ErrorCode::ALL {
         assert!(API_REFERENCE.contains(&format!("`{}`", code.as_str())), "{code:?}");
     }
 }
 
 #[tokio::test]
-async fn every_code_has_a_page() {
-    let shop = open_auth_gateway();
+async fn every_error_code_has_a_page() {
+    let fixture = open_auth_gateway();
     for code in ErrorCode::ALL {
         assert_eq!(code.page_path(), format!("/problems/{}", code.as_str()));
         assert_eq!(code.as_str().parse(), Ok(code));
-        let page = shop.get(code.page_path()).await;
+        let page = fixture.get(code.page_path()).await;
         assert_eq!(page.status, 200);
         assert_eq!(page.header("content-type"), Some("text/html; charset=utf-8"));
         let explanation = code.explanation();
@@ -88,7 +88,7 @@ async fn every_code_has_a_page() {
 }
 
 #[tokio::test]
-async fn explanations_are_unique() {
+async fn error_code_explanations_are_unique() {
     let mut causes: Vec<_> = ErrorCode::ALL.iter().map(|code| code.explanation().cause).collect();
     causes.sort_unstable();
     causes.dedup();
@@ -96,19 +96,19 @@ async fn explanations_are_unique() {
 }
 
 #[tokio::test]
-async fn index_links_codes_in_precedence_order() {
-    let shop = open_auth_gateway();
-    let index = shop.get("/problems").await;
+async fn problems_index_links_all_error_codes_in_declared_order() {
+    let fixture = open_auth_gateway();
+    let index = fixture.get("/problems").await;
     let positions: Vec<_> = ErrorCode::ALL.iter().map(|code| index.text().find(code.page_path())).collect();
     assert!(positions.iter().all(Option::is_some) && positions.is_sorted(), "{positions:?}");
 }
 
 #[tokio::test]
-async fn unknown_code_returns_404() {
-    let shop = open_auth_gateway();
+async fn page_of_unknown_error_code_returns_404() {
+    let fixture = open_auth_gateway();
     for path in ["/problems/nothing", "/problems/%FF", "/problems/<script>"] {
         if let Ok(uri) = path.parse::<axum::http::Uri>() {
-            shop.get(&uri.to_string()).await.assert_problem(404, "not_found");
+            fixture.get(&uri.to_string()).await.assert_problem(404, "not_found");
         }
     }
 }

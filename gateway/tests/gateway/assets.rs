@@ -27,7 +27,7 @@ fn asset_urls(html: &str) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn pages_have_a_strict_policy_and_versioned_assets() {
+async fn pages_have_a_strict_csp_and_versioned_assets() {
     let (node, upgraded) = (gateway_with_assets("old"), gateway_with_assets("new"));
     for (path, file) in [
         ("/console", "console.js"),
@@ -57,7 +57,7 @@ async fn pages_have_a_strict_policy_and_versioned_assets() {
 }
 
 #[tokio::test]
-async fn assets_are_negotiated_and_revalidated() {
+async fn assets_honor_accept_encoding_and_if_none_match() {
     let node = gateway_with_assets("run()");
     let get = || node.get("/assets/console.js");
     for (accepted, encoding) in

@@ -8,57 +8,59 @@ use crate::fixture::{ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, open_auth_gatewa
 /// Starts a purchase with the payment intent `intent`, and applies `results` as if the payment provider had
 /// returned them. Returns the reservation id.
 async fn purchase_with_provider_results(
-    shop: &GatewayFixture,
+    fixture: &GatewayFixture,
     buyer: &str,
     intent: &str,
     results: &[ProviderResult],
 ) -> String {
     let path = "/v1/products/phone/purchases";
     let body = json!({ "quantity": 1, "payment_method": "pm_card_visa" });
-    let response = shop.post(path).buyer(buyer).idempotency_key(buyer).json(&body).await;
+    let response = fixture.post(path).buyer(buyer).idempotency_key(buyer).json(&body).await;
     let id = response.assert_status(202)["id"].as_str().expect("valid id").to_owned();
-    shop.backend.report_provider_result(&id, ProviderResult::Started);
-    shop.backend
+    fixture.backend.report_provider_result(&id, ProviderResult::Started);
+    fixture
+        .backend
         .report_provider_result(&id, ProviderResult::Created(intent.parse().expect("valid intent id")));
-    results.iter().for_each(|result| shop.backend.report_provider_result(&id, result.clone()));
+    results.iter().for_each(|result| fixture.backend.report_provider_result(&id, result.clone()));
     id
 }
 
 #[tokio::test]
 async fn audit_covers_all_products_or_one() {
-    let shop = open_auth_gateway();
+    let fixture = open_auth_gateway();
     for id in ["phone", "pad"] {
-        shop.create_product(id, json!({})).await;
+        fixture.create_product(id, json!({})).await;
     }
-    shop.buy("phone", "b-1").await;
-    let all = shop.get("/v1/audit").token(VIEWER_TOKEN).await.assert_status(200);
-    assert_eq!((&all["ok"], all["products"].as_array().map(Vec::len)), (&json!(true), Some(2)));
-    let one = shop.get("/v1/audit?product_id=phone").token(VIEWER_TOKEN).await.assert_status(200);
+    fixture.buy("phone", "b-1").await;
+    let full_audit = fixture.get("/v1/audit").token(VIEWER_TOKEN).await.assert_status(200);
+    assert_eq!((&full_audit["ok"], full_audit["products"].as_array().map(Vec::len)), (&json!(true), Some(2)));
+    let product_audit =
+        fixture.get("/v1/audit?product_id=phone").token(VIEWER_TOKEN).await.assert_status(200);
     assert_eq!(
-        (&one["products"][0]["product_id"], &one["products"][0]["sold"]),
+        (&product_audit["products"][0]["product_id"], &product_audit["products"][0]["sold"]),
         (&json!("phone"), &json!(1))
     );
-    assert_eq!(one["products"].as_array().map(Vec::len), Some(1));
-    shop.get("/v1/audit?product_id=nothing").token(VIEWER_TOKEN).await.assert_problem(404, "not_found");
+    assert_eq!(product_audit["products"].as_array().map(Vec::len), Some(1));
+    fixture.get("/v1/audit?product_id=nothing").token(VIEWER_TOKEN).await.assert_problem(404, "not_found");
 }
 
 #[tokio::test]
 async fn audit_counts_payments_and_lists_alarms() {
-    let shop = open_auth_gateway();
+    let fixture = open_auth_gateway();
     for (id, payment) in [("phone", "provider"), ("pad", "external")] {
-        shop.create_product(id, json!({ "payment": payment })).await;
+        fixture.create_product(id, json!({ "payment": payment })).await;
     }
-    shop.buy("pad", "b-1").await;
+    fixture.buy("pad", "b-1").await;
     let authorized = ProviderResult::Authorized { capture_before: None };
     let capture_failed = ProviderResult::CaptureFailed("expired".parse().expect("valid decline code"));
-    purchase_with_provider_results(&shop, "b-1", "pi_1", &[authorized.clone(), ProviderResult::Captured])
+    purchase_with_provider_results(&fixture, "b-1", "pi_1", &[authorized.clone(), ProviderResult::Captured])
         .await;
-    purchase_with_provider_results(&shop, "b-2", "pi_2", std::slice::from_ref(&authorized)).await;
-    purchase_with_provider_results(&shop, "b-3", "pi_3", &[]).await;
+    purchase_with_provider_results(&fixture, "b-2", "pi_2", std::slice::from_ref(&authorized)).await;
+    purchase_with_provider_results(&fixture, "b-3", "pi_3", &[]).await;
     let alarm_reservation =
-        purchase_with_provider_results(&shop, "b-4", "pi_4", &[authorized, capture_failed]).await;
+        purchase_with_provider_results(&fixture, "b-4", "pi_4", &[authorized, capture_failed]).await;
 
-    let audit = shop.get("/v1/audit").token(VIEWER_TOKEN).await.assert_status(200);
+    let audit = fixture.get("/v1/audit").token(VIEWER_TOKEN).await.assert_status(200);
     assert_eq!(audit["ok"], true, "an open alarm is not a violation");
     let counts = json!({
         "orders": { "pending": 1, "captured": 1, "failed": 1 },
@@ -85,24 +87,24 @@ async fn audit_counts_payments_and_lists_alarms() {
     let mut payments = counts;
     payments["open_alarms"] = json!([alarm("unsettled"), alarm("capture_failed")]);
     assert_eq!(audit["payments"], payments);
-    let one = shop.get("/v1/audit?product_id=pad").token(VIEWER_TOKEN).await.assert_status(200);
+    let product_audit = fixture.get("/v1/audit?product_id=pad").token(VIEWER_TOKEN).await.assert_status(200);
     assert_eq!(
-        (&one["payments"]["open_alarms"], &one["payments"]["takings"]),
+        (&product_audit["payments"]["open_alarms"], &product_audit["payments"]["takings"]),
         (&json!([]), &Value::Array(vec![]))
     );
 }
 
 #[tokio::test]
 async fn cluster_status_is_returned() {
-    let shop = open_auth_gateway();
-    let cluster = shop.get("/v1/cluster").token(VIEWER_TOKEN).await.assert_status(200);
+    let fixture = open_auth_gateway();
+    let cluster = fixture.get("/v1/cluster").token(VIEWER_TOKEN).await.assert_status(200);
     assert_eq!((&cluster["name"], &cluster["nodes"][0]["id"]), (&json!("test"), &json!(1)));
 }
 
 #[tokio::test]
-async fn cluster_change_is_validated_and_reports_its_moves() {
-    let shop = open_auth_gateway();
-    let put = |body: &Value| shop.put("/v1/cluster/change").token(ADMIN_TOKEN).json(body);
+async fn cluster_change_is_validated_and_reports_replica_moves() {
+    let fixture = open_auth_gateway();
+    let put = |body: &Value| fixture.put("/v1/cluster/change").token(ADMIN_TOKEN).json(body);
     let node = json!({ "id": 4, "peer": "node-4:9080" });
     let add = json!({ "type": "add_nodes", "nodes": [node], "replicas": 3 });
     let moves =
@@ -117,7 +119,7 @@ async fn cluster_change_is_validated_and_reports_its_moves() {
     let remove = |node: u64| json!({ "type": "remove_node", "node": node });
     assert_eq!(put(&remove(1)).await.assert_problem(409, "conflict")["detail"], "the last node");
     assert_eq!(put(&remove(2)).await.assert_problem(503, "unavailable")["detail"], "no leader");
-    shop.put("/v1/cluster/change").token(VIEWER_TOKEN).json(&add).await.assert_problem(403, "forbidden");
+    fixture.put("/v1/cluster/change").token(VIEWER_TOKEN).json(&add).await.assert_problem(403, "forbidden");
     let invalid = [
         ("type", json!({})),
         ("nodes", json!({ "type": "add_nodes", "nodes": [] })),
@@ -141,49 +143,49 @@ async fn cluster_change_is_validated_and_reports_its_moves() {
 
 #[tokio::test]
 async fn replacement_reports_progress_per_shard() {
-    let shop = open_auth_gateway();
+    let fixture = open_auth_gateway();
     let path = "/v1/cluster/nodes/2/replacement";
     let body = json!({ "new": 4, "peer": "node-4.example.net:9080" });
-    let status = shop.put(path).token(ADMIN_TOKEN).json(&body).await.assert_status(200);
+    let status = fixture.put(path).token(ADMIN_TOKEN).json(&body).await.assert_status(200);
     let shards = json!([{ "id": 0, "stage": "done" }, { "id": 1, "stage": "catching_up", "behind": 7 }]);
     assert_eq!(status, json!({ "old": 2, "new": 4, "done": false, "shards": shards, "waiting": null }));
     let self_replacement = json!({ "new": 2, "peer": "node-2.example.net:9080" });
     let refused =
-        shop.put(path).token(ADMIN_TOKEN).json(&self_replacement).await.assert_problem(409, "conflict");
+        fixture.put(path).token(ADMIN_TOKEN).json(&self_replacement).await.assert_problem(409, "conflict");
     assert_eq!(refused["detail"], "node 2 cannot replace itself");
     let local_node_path = "/v1/cluster/nodes/1/replacement";
     let unavailable =
-        shop.put(local_node_path).token(ADMIN_TOKEN).json(&body).await.assert_problem(503, "unavailable");
+        fixture.put(local_node_path).token(ADMIN_TOKEN).json(&body).await.assert_problem(503, "unavailable");
     assert_eq!(
         unavailable["detail"],
         "this node is being added or removed; send the request to another member"
     );
-    shop.put(path).token(VIEWER_TOKEN).json(&body).await.assert_problem(403, "forbidden");
+    fixture.put(path).token(VIEWER_TOKEN).json(&body).await.assert_problem(403, "forbidden");
     for invalid in [json!({ "new": 0, "peer": "a:1" }), json!({ "new": 4, "peer": "a" }), json!({ "new": 4 })]
     {
-        shop.put(path).token(ADMIN_TOKEN).json(&invalid).await.assert_problem(400, "invalid_request");
+        fixture.put(path).token(ADMIN_TOKEN).json(&invalid).await.assert_problem(400, "invalid_request");
     }
     let invalid_path = "/v1/cluster/nodes/two/replacement";
-    shop.put(invalid_path).token(ADMIN_TOKEN).json(&body).await.assert_problem(400, "invalid_request");
+    fixture.put(invalid_path).token(ADMIN_TOKEN).json(&body).await.assert_problem(400, "invalid_request");
 }
 
 #[tokio::test]
 async fn snapshot_download_includes_log_index() {
-    let shop = open_auth_gateway();
+    let fixture = open_auth_gateway();
     let path = |shard: &str| format!("/v1/cluster/shards/{shard}/snapshot");
-    let response = shop.get(&path("0")).token(ADMIN_TOKEN).await;
+    let response = fixture.get(&path("0")).token(ADMIN_TOKEN).await;
     assert_eq!((response.text(), response.header("log-index")), ("a snapshot", Some("7")));
     assert_eq!(response.header("content-length"), Some("10"));
-    shop.get(&path("0")).token(VIEWER_TOKEN).await.assert_problem(403, "forbidden");
-    shop.get(&path("1")).token(ADMIN_TOKEN).await.assert_problem(503, "unavailable");
-    shop.get(&path("2")).token(ADMIN_TOKEN).await.assert_problem(404, "not_found");
-    shop.get(&path("one")).token(ADMIN_TOKEN).await.assert_problem(400, "invalid_request");
+    fixture.get(&path("0")).token(VIEWER_TOKEN).await.assert_problem(403, "forbidden");
+    fixture.get(&path("1")).token(ADMIN_TOKEN).await.assert_problem(503, "unavailable");
+    fixture.get(&path("2")).token(ADMIN_TOKEN).await.assert_problem(404, "not_found");
+    fixture.get(&path("one")).token(ADMIN_TOKEN).await.assert_problem(400, "invalid_request");
 
-    shop.post("/v1/cluster/cuts").token(VIEWER_TOKEN).await.assert_problem(403, "forbidden");
-    let response = shop.post("/v1/cluster/cuts").token(ADMIN_TOKEN).await;
+    fixture.post("/v1/cluster/cuts").token(VIEWER_TOKEN).await.assert_problem(403, "forbidden");
+    let response = fixture.post("/v1/cluster/cuts").token(ADMIN_TOKEN).await;
     let name = response.assert_status(200)["shards"][0]["capture"].as_str().expect("a name").to_owned();
     let path = |name: &str| format!("/v1/cluster/shards/0/capture?name={name}");
-    assert_eq!(shop.get(&path(&name)).token(ADMIN_TOKEN).await.text(), "a snapshot");
-    shop.get(&path(&name)).token(VIEWER_TOKEN).await.assert_problem(403, "forbidden");
-    shop.get(&path("1-0000000000000000")).token(ADMIN_TOKEN).await.assert_problem(404, "not_found");
+    assert_eq!(fixture.get(&path(&name)).token(ADMIN_TOKEN).await.text(), "a snapshot");
+    fixture.get(&path(&name)).token(VIEWER_TOKEN).await.assert_problem(403, "forbidden");
+    fixture.get(&path("1-0000000000000000")).token(ADMIN_TOKEN).await.assert_problem(404, "not_found");
 }

@@ -12,7 +12,7 @@ use crate::fixture::{GatewayFixture, VIEWER_TOKEN, open_auth_gateway, test_confi
 
 #[tokio::test]
 async fn submit_errors_map_to_retryable_problems() {
-    let shop = open_auth_gateway().with_phone_product().await;
+    let fixture = open_auth_gateway().with_phone_product().await;
     for (fault, status, code) in [
         (Fault::Error(SubmitError::Overloaded), 503, "overloaded"),
         (Fault::Error(SubmitError::Unavailable), 503, "unavailable"),
@@ -20,68 +20,68 @@ async fn submit_errors_map_to_retryable_problems() {
         (Fault::Refused(Refusal::NotReady), 503, "unavailable"),
         (Fault::Refused(Refusal::TooLate), 503, "unavailable"),
     ] {
-        shop.backend.inject_fault(fault);
-        let response = shop.reservation_request("phone", "b-1", "k", 1).await;
+        fixture.backend.inject_fault(fault);
+        let response = fixture.reservation_request("phone", "b-1", "k", 1).await;
         response.assert_problem(status, code);
         assert_eq!(response.header("retry-after"), Some("1"), "{code}");
     }
-    shop.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
+    fixture.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
 }
 
 #[tokio::test]
-async fn too_many_keys_returns_429() {
-    let shop = open_auth_gateway().with_phone_product().await;
-    shop.backend.inject_fault(Fault::Refused(Refusal::TooManyKeys));
-    let response = shop.reservation_request("phone", "b-1", "k", 1).await;
+async fn too_many_idempotency_keys_returns_429() {
+    let fixture = open_auth_gateway().with_phone_product().await;
+    fixture.backend.inject_fault(Fault::Refused(Refusal::TooManyKeys));
+    let response = fixture.reservation_request("phone", "b-1", "k", 1).await;
     response.assert_problem(429, "rate_limited");
     assert_eq!(response.header("retry-after"), Some("60"));
 }
 
 #[tokio::test]
 async fn reads_never_return_outcome_unknown() {
-    let shop = open_auth_gateway().with_phone_product().await;
+    let fixture = open_auth_gateway().with_phone_product().await;
     for error in [SubmitError::Unavailable, SubmitError::OutcomeUnknown] {
-        shop.backend.inject_fault(Fault::Error(error));
-        shop.get("/v1/products/phone").await.assert_problem(503, "unavailable");
+        fixture.backend.inject_fault(Fault::Error(error));
+        fixture.get("/v1/products/phone").await.assert_problem(503, "unavailable");
     }
-    shop.backend.inject_fault(Fault::Error(SubmitError::Overloaded));
-    shop.get("/v1/products/phone").await.assert_problem(503, "overloaded");
-    shop.backend.inject_fault(Fault::Refused(Refusal::NotReady));
-    shop.get("/v1/products/phone").await.assert_problem(503, "unavailable");
+    fixture.backend.inject_fault(Fault::Error(SubmitError::Overloaded));
+    fixture.get("/v1/products/phone").await.assert_problem(503, "overloaded");
+    fixture.backend.inject_fault(Fault::Refused(Refusal::NotReady));
+    fixture.get("/v1/products/phone").await.assert_problem(503, "unavailable");
 }
 
 #[tokio::test]
 async fn hanging_backend_times_out() {
     let config =
         gateway::Config { request_timeout: Duration::from_millis(20), ..test_config(BuyerAuth::Open) };
-    let shop = GatewayFixture::new(config).with_phone_product().await;
-    shop.backend.inject_fault(Fault::Hang);
-    shop.reservation_request("phone", "b-1", "k", 1).await.assert_problem(504, "outcome_unknown");
-    shop.backend.inject_fault(Fault::Hang);
-    shop.get("/v1/products/phone").await.assert_problem(503, "unavailable");
-    shop.backend.inject_fault(Fault::Hang);
-    shop.get("/v1/cluster").token(VIEWER_TOKEN).await.assert_problem(503, "unavailable");
+    let fixture = GatewayFixture::new(config).with_phone_product().await;
+    fixture.backend.inject_fault(Fault::Hang);
+    fixture.reservation_request("phone", "b-1", "k", 1).await.assert_problem(504, "outcome_unknown");
+    fixture.backend.inject_fault(Fault::Hang);
+    fixture.get("/v1/products/phone").await.assert_problem(503, "unavailable");
+    fixture.backend.inject_fault(Fault::Hang);
+    fixture.get("/v1/cluster").token(VIEWER_TOKEN).await.assert_problem(503, "unavailable");
 }
 
 #[tokio::test]
 async fn panic_returns_500_and_is_counted() {
-    let shop = open_auth_gateway().with_phone_product().await;
-    shop.backend.inject_fault(Fault::Panic);
-    let response = shop.reservation_request("phone", "b-1", "k", 1).await;
+    let fixture = open_auth_gateway().with_phone_product().await;
+    fixture.backend.inject_fault(Fault::Panic);
+    let response = fixture.reservation_request("phone", "b-1", "k", 1).await;
     response.assert_problem(500, "internal_error");
     assert!(!response.text().contains("injected panic"));
-    shop.backend.inject_fault(Fault::Panic);
-    shop.get("/v1/products/phone").await.assert_problem(500, "internal_error");
-    shop.assert_metric("flashsale_http_request_panics_total 2").await;
-    shop.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
+    fixture.backend.inject_fault(Fault::Panic);
+    fixture.get("/v1/products/phone").await.assert_problem(500, "internal_error");
+    fixture.assert_metric("flashsale_http_request_panics_total 2").await;
+    fixture.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
 }
 
 #[tokio::test]
 async fn mismatched_backend_response_is_an_error() {
-    let shop = open_auth_gateway().with_phone_product().await;
-    let product = shop.backend.product_view("phone");
-    shop.backend.inject_fault(Fault::Response(ShardResponse::Product(Box::new(product), false)));
-    shop.reservation_request("phone", "b-1", "k", 1).await.assert_problem(500, "internal_error");
-    shop.backend.inject_fault(Fault::Response(ShardResponse::Empty));
-    shop.reservation_request("phone", "b-1", "k", 1).await.assert_problem(404, "not_found");
+    let fixture = open_auth_gateway().with_phone_product().await;
+    let product = fixture.backend.product_view("phone");
+    fixture.backend.inject_fault(Fault::Response(ShardResponse::Product(Box::new(product), false)));
+    fixture.reservation_request("phone", "b-1", "k", 1).await.assert_problem(500, "internal_error");
+    fixture.backend.inject_fault(Fault::Response(ShardResponse::Empty));
+    fixture.reservation_request("phone", "b-1", "k", 1).await.assert_problem(404, "not_found");
 }

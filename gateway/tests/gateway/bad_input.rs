@@ -8,15 +8,20 @@ use serde_json::{Value, json};
 use crate::client::{TestRequest, TestResponse};
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, open_auth_gateway, product_body};
 
-async fn reserve_with_raw_body(shop: &GatewayFixture, body: &str) -> TestResponse {
+async fn reserve_with_raw_body(fixture: &GatewayFixture, body: &str) -> TestResponse {
     let path = "/v1/products/phone/reservations";
-    shop.post(path).buyer("b-1").idempotency_key("k").typed_body("application/json", body).await
+    fixture
+        .post(path)
+        .buyer("b-1")
+        .idempotency_key("k")
+        .body_with_content_type("application/json", body)
+        .await
 }
 
 #[tokio::test]
 async fn invalid_reservation_bodies_are_rejected() {
-    let shop = open_auth_gateway().with_phone_product().await;
-    let deep = format!("{{\"quantity\":{}1{}}}", "[".repeat(5_000), "]".repeat(5_000));
+    let fixture = open_auth_gateway().with_phone_product().await;
+    let deeply_nested_body = format!("{{\"quantity\":{}1{}}}", "[".repeat(5_000), "]".repeat(5_000));
     for (body, fragments) in [
         ("", ["empty", "JSON object"]),
         ("{", ["not JSON", "line 1"]),
@@ -47,62 +52,65 @@ async fn invalid_reservation_bodies_are_rejected() {
         ("{\"quantity\":1,\"reference\":\"\"}", ["`reference`", "1 to 255"]),
         ("{\"quantity\":1,\"reference\":\"a\\u0000b\"}", ["`reference`", "1 to 255"]),
         (&format!("{{\"quantity\":1,\"reference\":\"{}\"}}", "r".repeat(256)), ["`reference`", "1 to 255"]),
-        (&deep, ["`quantity`", "1 to 1000000"]),
+        (&deeply_nested_body, ["`quantity`", "1 to 1000000"]),
     ] {
-        let response = reserve_with_raw_body(&shop, body).await;
+        let response = reserve_with_raw_body(&fixture, body).await;
         response.assert_invalid_request(&fragments);
     }
-    assert_eq!(shop.stock_counts("phone").await, [10, 10, 0, 0]);
+    assert_eq!(fixture.stock_counts("phone").await, [10, 10, 0, 0]);
 }
 
 #[tokio::test]
 async fn long_unknown_field_name_is_truncated() {
-    let shop = open_auth_gateway().with_phone_product().await;
-    let response = reserve_with_raw_body(&shop, &format!("{{\"{}\":1}}", "x".repeat(10_000))).await;
+    let fixture = open_auth_gateway().with_phone_product().await;
+    let response = reserve_with_raw_body(&fixture, &format!("{{\"{}\":1}}", "x".repeat(10_000))).await;
     response.assert_invalid_request(&["unknown field `xxx"]);
     assert!(response.text().len() < 600, "{}", response.text().len());
 }
 
 #[tokio::test]
-async fn reference_length_counts_characters() {
-    let shop = open_auth_gateway().with_phone_product().await;
-    reserve_with_raw_body(&shop, &format!("{{\"quantity\":1,\"reference\":\"{}\"}}", "é".repeat(255)))
+async fn reference_length_limit_counts_characters_not_bytes() {
+    let fixture = open_auth_gateway().with_phone_product().await;
+    reserve_with_raw_body(&fixture, &format!("{{\"quantity\":1,\"reference\":\"{}\"}}", "é".repeat(255)))
         .await
         .assert_status(201);
 }
 
 #[tokio::test]
 async fn unsupported_or_ambiguous_content_headers_are_rejected() {
-    let shop = open_auth_gateway().with_phone_product().await;
+    let fixture = open_auth_gateway().with_phone_product().await;
     let body = "{\"quantity\":1}";
     let path = "/v1/products/phone/reservations";
-    let gzip = shop.post(path).buyer("b-1").idempotency_key("k").header("Content-Encoding", "gzip");
-    gzip.typed_body("application/json", body).await.assert_problem_detail(
+    let gzip = fixture.post(path).buyer("b-1").idempotency_key("k").header("Content-Encoding", "gzip");
+    gzip.body_with_content_type("application/json", body).await.assert_problem_detail(
         415,
         "invalid_request",
         &["`Content-Encoding`"],
     );
-    let duplicate = shop.post(path).buyer("b-1").idempotency_key("k").header("Content-Type", "text/plain");
-    duplicate.typed_body("application/json", body).await.assert_problem_detail(
+    let duplicate = fixture.post(path).buyer("b-1").idempotency_key("k").header("Content-Type", "text/plain");
+    duplicate.body_with_content_type("application/json", body).await.assert_problem_detail(
         415,
         "invalid_request",
         &["`Content-Type`", "once"],
     );
-    assert_eq!(shop.stock_counts("phone").await, [10, 10, 0, 0]);
+    assert_eq!(fixture.stock_counts("phone").await, [10, 10, 0, 0]);
 }
 
 #[tokio::test]
-async fn dot_segments_are_not_product_ids() {
-    let shop = open_auth_gateway().with_phone_product().await;
+async fn dot_and_dot_dot_are_rejected_as_product_ids() {
+    let fixture = open_auth_gateway().with_phone_product().await;
     for id in ["%2E", "%2e%2e"] {
-        shop.put_product(id, json!({})).await.assert_invalid_request(&["product id", "other than . and .."]);
+        fixture
+            .put_product(id, json!({}))
+            .await
+            .assert_invalid_request(&["product id", "other than . and .."]);
     }
 }
 
 #[tokio::test]
 async fn non_utf8_body_is_rejected() {
-    let shop = open_auth_gateway().with_phone_product().await;
-    let response = shop
+    let fixture = open_auth_gateway().with_phone_product().await;
+    let response = fixture
         .post("/v1/products/phone/reservations")
         .buyer("b-1")
         .idempotency_key("k")
@@ -114,7 +122,7 @@ async fn non_utf8_body_is_rejected() {
 
 #[tokio::test]
 async fn invalid_product_fields_are_rejected() {
-    let shop = open_auth_gateway().with_phone_product().await;
+    let fixture = open_auth_gateway().with_phone_product().await;
     for (fields, fragments) in [
         (json!({ "name": "" }), ["`name`", "1 to 200"]),
         (json!({ "name": "a\nb" }), ["`name`", "1 to 200"]),
@@ -162,42 +170,48 @@ async fn invalid_product_fields_are_rejected() {
         (json!({ "status": "open" }), ["`status`", "set `paused` or `opens_at`"]),
         (json!({ "colour": "red" }), ["unknown field `colour`", "`hold_seconds`"]),
     ] {
-        shop.put_product("other", fields.clone()).await.assert_invalid_request(&fragments);
+        fixture.put_product("other", fields.clone()).await.assert_invalid_request(&fragments);
     }
     for name in ["name", "price", "stock"] {
         let mut body = product_body(json!({}));
         body.as_object_mut().expect("JSON object").remove(name);
-        let response = shop.put("/v1/products/other").token(ADMIN_TOKEN).json(&body).await;
+        let response = fixture.put("/v1/products/other").token(ADMIN_TOKEN).json(&body).await;
         response.assert_invalid_request(&[name]);
     }
-    shop.get("/v1/products/other").await.assert_problem(404, "not_found");
+    fixture.get("/v1/products/other").await.assert_problem(404, "not_found");
 }
 
 #[tokio::test]
 async fn duplicate_fields_are_rejected() {
-    let shop = open_auth_gateway();
+    let fixture = open_auth_gateway();
     for (duplicate, name) in [
         ("\"stock\":10", "`stock`"),
         ("\"price\":{\"amount\":1,\"currency\":\"usd\"}", "`price`"),
         ("\"max_per_buyer\":1,\"max_per_buyer\":1", "`max_per_buyer`"),
     ] {
         let body = product_body(json!({})).to_string().replacen('{', &format!("{{{duplicate},"), 1);
-        let response =
-            shop.put("/v1/products/other").token(ADMIN_TOKEN).typed_body("application/json", &body).await;
+        let response = fixture
+            .put("/v1/products/other")
+            .token(ADMIN_TOKEN)
+            .body_with_content_type("application/json", &body)
+            .await;
         response.assert_invalid_request(&[name, "twice"]);
     }
     let price = "\"price\":{\"amount\":1,\"amount\":1,\"currency\":\"usd\"}";
     let body = format!("{{\"name\":\"n\",\"stock\":1,{price}}}");
-    let response =
-        shop.put("/v1/products/other").token(ADMIN_TOKEN).typed_body("application/json", &body).await;
+    let response = fixture
+        .put("/v1/products/other")
+        .token(ADMIN_TOKEN)
+        .body_with_content_type("application/json", &body)
+        .await;
     response.assert_invalid_request(&["`price.amount`", "twice"]);
 }
 
 #[tokio::test]
-async fn invalid_fields_of_other_bodies_are_rejected() {
-    let shop = open_auth_gateway().with_phone_product().await;
-    let order = shop.buy("phone", "b-1").await;
-    let held_id = shop.reserve("phone", "b-2").await;
+async fn invalid_stock_refund_and_payment_fields_are_rejected() {
+    let fixture = open_auth_gateway().with_phone_product().await;
+    let order = fixture.buy("phone", "b-1").await;
+    let held_id = fixture.reserve("phone", "b-2").await;
     let adjustments = "/v1/products/phone/stock-adjustments".to_owned();
     let refunds = format!("/v1/orders/{order}/refunds");
     let confirm = format!("/v1/reservations/{held_id}/confirm");
@@ -259,17 +273,23 @@ async fn invalid_fields_of_other_bodies_are_rejected() {
         ),
         (&purchases, json!({ "quantity": 0, "payment_method": "pm" }), ["`quantity`", "1 to 1000000"]),
     ] {
-        let response = shop.post(path).token(ADMIN_TOKEN).buyer("b-2").idempotency_key("k").json(&body).await;
+        let response =
+            fixture.post(path).token(ADMIN_TOKEN).buyer("b-2").idempotency_key("k").json(&body).await;
         response.assert_invalid_request(&fragments);
     }
 }
 
 #[tokio::test]
 async fn bodiless_routes_accept_empty_body_or_object() {
-    let shop = open_auth_gateway().with_phone_product().await;
+    let fixture = open_auth_gateway().with_phone_product().await;
     let path = "/v1/products/phone/pause";
     let send = async |content_type: &str, body: &str| {
-        shop.post(path).token(ADMIN_TOKEN).idempotency_key("k").typed_body(content_type, body).await
+        fixture
+            .post(path)
+            .token(ADMIN_TOKEN)
+            .idempotency_key("k")
+            .body_with_content_type(content_type, body)
+            .await
     };
     send("application/json", "{\"a\":1}").await.assert_invalid_request(&["unknown field `a`", "no fields"]);
     send("application/json", "[]").await.assert_invalid_request(&["JSON object"]);
@@ -280,69 +300,74 @@ async fn bodiless_routes_accept_empty_body_or_object() {
 
 #[tokio::test]
 async fn malformed_ids_and_headers_are_rejected() {
-    let shop = open_auth_gateway().with_phone_product().await;
-    let long = "x".repeat(65);
-    for path in
-        ["/v1/products/a%20b", "/v1/products/%FF", "/v1/products/a%2Fb", &format!("/v1/products/{long}")]
-    {
-        shop.get(path).await.assert_invalid_request(&["product id", "1 to 64"]);
+    let fixture = open_auth_gateway().with_phone_product().await;
+    let overlong_id = "x".repeat(65);
+    for path in [
+        "/v1/products/a%20b",
+        "/v1/products/%FF",
+        "/v1/products/a%2Fb",
+        &format!("/v1/products/{overlong_id}"),
+    ] {
+        fixture.get(path).await.assert_invalid_request(&["product id", "1 to 64"]);
     }
     for path in ["/v1/reservations/1", "/v1/reservations/0193a0c0-7001-7a3b-8000-3f0c5a1d2e4"] {
-        shop.get(path).buyer("b").await.assert_invalid_request(&["reservation id", "UUID"]);
-        shop.delete(path).buyer("b").await.assert_invalid_request(&["reservation id", "UUID"]);
+        fixture.get(path).buyer("b").await.assert_invalid_request(&["reservation id", "UUID"]);
+        fixture.delete(path).buyer("b").await.assert_invalid_request(&["reservation id", "UUID"]);
     }
-    shop.get("/v1/orders/x").buyer("b").await.assert_invalid_request(&["order id", "UUID"]);
-    shop.get("/v1/refunds/x").token(ADMIN_TOKEN).await.assert_invalid_request(&["refund id", "UUID"]);
+    fixture.get("/v1/orders/x").buyer("b").await.assert_invalid_request(&["order id", "UUID"]);
+    fixture.get("/v1/refunds/x").token(ADMIN_TOKEN).await.assert_invalid_request(&["refund id", "UUID"]);
     for buyer in ["", "a b", "ä", &"x".repeat(256)] {
-        let response = shop.reservation_request("phone", buyer, "k", 1).await;
+        let response = fixture.reservation_request("phone", buyer, "k", 1).await;
         response.assert_invalid_request(&["`Buyer-Id`", "1 to 255"]);
     }
     for key in ["", "\"\"", "\"a", "ä", &"k".repeat(256)] {
-        let response = shop.reservation_request("phone", "b-1", key, 1).await;
+        let response = fixture.reservation_request("phone", "b-1", key, 1).await;
         response.assert_invalid_request(&["`Idempotency-Key`", "1 to 255"]);
     }
     for header in ["Buyer-Id", "Idempotency-Key"] {
-        let response = shop.reservation_request("phone", "b-1", "k", 1).header(header, "twice").await;
+        let response = fixture.reservation_request("phone", "b-1", "k", 1).header(header, "twice").await;
         response.assert_invalid_request(&["twice", &header.to_lowercase()]);
     }
-    let two_tokens = shop.get("/v1/audit").token(ADMIN_TOKEN).token(SERVICE_TOKEN).await;
+    let two_tokens = fixture.get("/v1/audit").token(ADMIN_TOKEN).token(SERVICE_TOKEN).await;
     two_tokens.assert_invalid_request(&["authorization", "twice"]);
 }
 
 #[tokio::test]
 async fn maximum_values_are_accepted() {
-    let shop = open_auth_gateway();
+    let fixture = open_auth_gateway();
     let (id, buyer, key, reference) = ("i".repeat(64), "~".repeat(255), "k".repeat(255), "r".repeat(255));
     let fields = json!({ "stock": 1_000_000_000, "max_per_buyer": 4_294_967_295_u32, "hold_seconds": 86_400,
         "name": "n".repeat(200), "price": { "amount": 5_000_000_000_u64, "currency": "jpy" } });
-    shop.create_product(&id, fields).await;
+    fixture.create_product(&id, fields).await;
     let body = json!({ "quantity": 1_000_000, "reference": reference });
     let path = format!("/v1/products/{id}/reservations");
-    let created = shop.post(&path).buyer(&buyer).idempotency_key(&key).json(&body).await.assert_status(201);
+    let created =
+        fixture.post(&path).buyer(&buyer).idempotency_key(&key).json(&body).await.assert_status(201);
     assert_eq!(created["amount"], 5_000_000_000_000_000_u64);
 }
 
 #[tokio::test]
 async fn body_must_be_json_of_at_most_16_kib() {
-    let shop = open_auth_gateway().with_phone_product().await;
+    let fixture = open_auth_gateway().with_phone_product().await;
     let path = "/v1/products/phone/reservations";
     for content_type in
         ["text/plain", "application/x-www-form-urlencoded", "application/json; charset=latin1"]
     {
-        let response = shop
+        let response = fixture
             .post(path)
             .buyer("b")
             .idempotency_key("k")
-            .typed_body(content_type, "{\"quantity\":1}")
+            .body_with_content_type(content_type, "{\"quantity\":1}")
             .await;
         response.assert_problem_detail(415, "invalid_request", &["`Content-Type`", "application/json"]);
     }
-    let untyped = shop.post(path).buyer("b").idempotency_key("k").body(Body::from("{\"quantity\":1}")).await;
+    let untyped =
+        fixture.post(path).buyer("b").idempotency_key("k").body(Body::from("{\"quantity\":1}")).await;
     untyped.assert_problem(415, "invalid_request");
 
     let padded = |length: usize| format!("{{\"quantity\":1{}}}", " ".repeat(length - 14));
-    reserve_with_raw_body(&shop, &padded(16 * 1024)).await.assert_status(201);
-    reserve_with_raw_body(&shop, &padded(16 * 1024 + 1)).await.assert_problem_detail(
+    reserve_with_raw_body(&fixture, &padded(16 * 1024)).await.assert_status(201);
+    reserve_with_raw_body(&fixture, &padded(16 * 1024 + 1)).await.assert_problem_detail(
         413,
         "invalid_request",
         &["16384 bytes"],
@@ -351,7 +376,7 @@ async fn body_must_be_json_of_at_most_16_kib() {
 
 #[tokio::test]
 async fn chunked_body_is_size_limited() {
-    let shop = open_auth_gateway().with_phone_product().await;
+    let fixture = open_auth_gateway().with_phone_product().await;
     let path = "/v1/products/phone/reservations";
     let chunked = |chunks: Vec<&'static str>| {
         let chunks =
@@ -360,7 +385,7 @@ async fn chunked_body_is_size_limited() {
     };
     let send = async |body: Body| {
         let request =
-            shop.post(path).buyer("b").idempotency_key("k").header("Content-Type", "application/json");
+            fixture.post(path).buyer("b").idempotency_key("k").header("Content-Type", "application/json");
         request.body(body).await
     };
     send(chunked(vec!["{\"quan", "tity\"", ":1}"])).await.assert_status(201);
@@ -372,20 +397,20 @@ async fn chunked_body_is_size_limited() {
 
 #[tokio::test]
 async fn unknown_methods_and_paths_are_rejected() {
-    let shop = open_auth_gateway().with_phone_product().await;
-    let patch = TestRequest::new(&shop.app, Method::PATCH, "/v1/products/phone/stock").await;
+    let fixture = open_auth_gateway().with_phone_product().await;
+    let patch = TestRequest::new(&fixture.app, Method::PATCH, "/v1/products/phone/stock").await;
     patch.assert_problem_detail(405, "invalid_request", &["PATCH"]);
     let allow = patch.header("allow").expect("Allow header is set");
     assert!(allow.contains("GET"), "{allow}");
-    shop.delete("/v1/products").await.assert_problem(405, "invalid_request");
+    fixture.delete("/v1/products").await.assert_problem(405, "invalid_request");
     for path in ["/v1", "/v2/products", "/v1/products/phone/stock//", "/v1/webhooks/other"] {
-        shop.get(path).await.assert_problem(404, "not_found");
+        fixture.get(path).await.assert_problem(404, "not_found");
     }
     for path in ["/metrics/", "/v1/event"] {
-        shop.get(path).buyer("b").await.assert_problem(404, "not_found");
+        fixture.get(path).buyer("b").await.assert_problem(404, "not_found");
     }
-    let head = TestRequest::new(&shop.app, Method::HEAD, "/v1/products/phone").await;
+    let head = TestRequest::new(&fixture.app, Method::HEAD, "/v1/products/phone").await;
     assert_eq!((head.status, head.text()), (200, ""));
-    let extra_query: Value = shop.get("/v1/products/phone?utm=1").await.assert_status(200);
+    let extra_query: Value = fixture.get("/v1/products/phone?utm=1").await.assert_status(200);
     assert_eq!(extra_query["id"], "phone");
 }

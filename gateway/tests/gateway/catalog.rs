@@ -6,78 +6,91 @@ use serde_json::{Value, json};
 use crate::backend::Fault;
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, open_auth_gateway, product_body};
 
-async fn list_field(shop: &GatewayFixture, path: &str, field: &str) -> Value {
-    let page = shop.get(path).token(VIEWER_TOKEN).await.assert_status(200);
+async fn field_of_each_listed_item(fixture: &GatewayFixture, path: &str, field: &str) -> Value {
+    let page = fixture.get(path).token(VIEWER_TOKEN).await.assert_status(200);
     page["data"].as_array().expect("JSON array").iter().map(|item| item[field].clone()).collect()
 }
 
 #[tokio::test]
-async fn any_sku_is_stored_searchable_and_on_the_order() {
-    let shop = open_auth_gateway();
+async fn sku_with_special_characters_is_stored_searchable_and_copied_to_orders() {
+    let fixture = open_auth_gateway();
     for (id, sku) in [
         ("bell.1", "Bell - Brass - 22/25"),
         ("bell.2", "Größe-M"),
         ("bells", "gid://shopify/ProductVariant/7"),
     ] {
-        assert_eq!(shop.create_product(id, json!({ "sku": sku })).await["sku"], sku);
+        assert_eq!(fixture.create_product(id, json!({ "sku": sku })).await["sku"], sku);
         let encoded: String = form_urlencoded::byte_serialize(sku.as_bytes()).collect();
-        assert_eq!(list_field(&shop, &format!("/v1/products?sku={encoded}"), "id").await, json!([id]));
-        shop.buy(id, "alice").await;
-        assert_eq!(list_field(&shop, &format!("/v1/products/{id}/orders"), "sku").await, json!([sku]));
+        assert_eq!(
+            field_of_each_listed_item(&fixture, &format!("/v1/products?sku={encoded}"), "id").await,
+            json!([id])
+        );
+        fixture.buy(id, "alice").await;
+        assert_eq!(
+            field_of_each_listed_item(&fixture, &format!("/v1/products/{id}/orders"), "sku").await,
+            json!([sku])
+        );
     }
-    assert_eq!(list_field(&shop, "/v1/products?group=bell", "id").await, json!(["bell.1", "bell.2"]));
-    assert_eq!(list_field(&shop, "/v1/orders?group=bells", "product_id").await, json!(["bells"]));
+    assert_eq!(
+        field_of_each_listed_item(&fixture, "/v1/products?group=bell", "id").await,
+        json!(["bell.1", "bell.2"])
+    );
+    assert_eq!(
+        field_of_each_listed_item(&fixture, "/v1/orders?group=bells", "product_id").await,
+        json!(["bells"])
+    );
 }
 
 #[tokio::test]
 async fn metadata_and_long_ids_pass_to_the_order_and_its_event() {
-    let shop = open_auth_gateway().with_phone_product().await;
-    shop.buy("phone", "bob").await;
+    let fixture = open_auth_gateway().with_phone_product().await;
+    fixture.buy("phone", "bob").await;
     let (buyer, reference) = ("b".repeat(255), "r".repeat(255));
     let metadata = json!({ "address": "Straße 1\n50667 Köln", "line2": "" });
     let body = json!({ "quantity": 1, "reference": reference, "metadata": metadata });
     let held =
-        shop.post("/v1/products/phone/reservations").buyer(&buyer).idempotency_key("k").json(&body).await;
+        fixture.post("/v1/products/phone/reservations").buyer(&buyer).idempotency_key("k").json(&body).await;
     assert_eq!(held.assert_status(201)["metadata"], metadata);
-    shop.confirm_payment(&held.string_field("id"), 99_900, "USD").await.assert_status(200);
+    fixture.confirm_payment(&held.string_field("id"), 99_900, "USD").await.assert_status(200);
     for list in ["orders", "reservations", "products/phone/orders", "products/phone/reservations"] {
         assert_eq!(
-            list_field(&shop, &format!("/v1/{list}?reference={reference}"), "metadata").await,
+            field_of_each_listed_item(&fixture, &format!("/v1/{list}?reference={reference}"), "metadata")
+                .await,
             json!([metadata])
         );
     }
-    let events = shop.get("/v1/events").token(ADMIN_TOKEN).await.assert_status(200);
+    let events = fixture.get("/v1/events").token(ADMIN_TOKEN).await.assert_status(200);
     let last = events["data"].as_array().and_then(|events| events.last()).expect("at least one event");
     assert_eq!((&last["type"], &last["data"]["metadata"]), (&json!("order"), &metadata));
 
-    shop.create_product("free", json!({ "payment": "none" })).await;
+    fixture.create_product("free", json!({ "payment": "none" })).await;
     let bought =
-        shop.post("/v1/products/free/purchases").buyer(&buyer).idempotency_key("k").json(&body).await;
+        fixture.post("/v1/products/free/purchases").buyer(&buyer).idempotency_key("k").json(&body).await;
     assert_eq!(bought.assert_status(201)["metadata"], metadata);
 }
 
 #[tokio::test]
 async fn offsets_upper_case_currencies_boms_and_trailing_slashes_are_accepted() {
-    let shop = open_auth_gateway();
+    let fixture = open_auth_gateway();
     let body = product_body(
         json!({ "opens_at": "2030-01-01T10:00:00+01:00", "price": { "amount": 1, "currency": "EUR" } }),
     );
-    let put = shop
+    let put = fixture
         .put("/v1/products/phone/")
         .token(ADMIN_TOKEN)
-        .typed_body("application/json", &format!("\u{feff}{body}"));
+        .body_with_content_type("application/json", &format!("\u{feff}{body}"));
     let created = put.await.assert_status(201);
     assert_eq!(created["opens_at"], "2030-01-01T09:00:00.000Z");
     assert_eq!(created["price"]["currency"], "eur");
-    assert_eq!(shop.get("/docs/").await.status, 200);
-    assert_eq!(list_field(&shop, "/v1/products/?group=other", "id").await, json!([]));
+    assert_eq!(fixture.get("/docs/").await.status, 200);
+    assert_eq!(field_of_each_listed_item(&fixture, "/v1/products/?group=other", "id").await, json!([]));
 }
 
 #[tokio::test]
-async fn details_are_accepted_up_to_their_limits() {
-    let shop = open_auth_gateway();
+async fn product_details_are_accepted_up_to_their_limits() {
+    let fixture = open_auth_gateway();
     let largest = json!({ "sku": "ß".repeat(255), "description": "語".repeat(20_000), "image_url": "https://shop.example/Größe M.png" });
-    shop.create_product("phone", largest).await;
+    fixture.create_product("phone", largest).await;
     for (name, value) in [
         ("sku", json!("x".repeat(256))),
         ("sku", json!("a\u{1b}b")),
@@ -90,37 +103,42 @@ async fn details_are_accepted_up_to_their_limits() {
         ("revision", json!(7)),
     ] {
         let fields = json!({ name: value });
-        shop.patch_product("phone", &fields).await.assert_invalid_request(&[name]);
-        shop.put_product("phone", fields).await.assert_invalid_request(&[name]);
+        fixture.patch_product("phone", &fields).await.assert_invalid_request(&[name]);
+        fixture.put_product("phone", fields).await.assert_invalid_request(&[name]);
     }
 }
 
 #[tokio::test]
 async fn refunds_of_an_order_are_paged() {
-    let shop = open_auth_gateway().with_phone_product().await;
-    let path = format!("/v1/orders/{}/refunds", shop.buy("phone", "alice").await);
+    let fixture = open_auth_gateway().with_phone_product().await;
+    let path = format!("/v1/orders/{}/refunds", fixture.buy("phone", "alice").await);
     for amount in 1..=3 {
-        shop.post(&path)
+        fixture
+            .post(&path)
             .token(ADMIN_TOKEN)
             .idempotency_key(&amount.to_string())
             .json(&json!({ "amount": amount }))
             .await
             .assert_status(202);
     }
-    assert_eq!(list_field(&shop, &path, "amount").await, json!([3, 2, 1]));
-    let cursor = shop.get(&format!("{path}?limit=2")).token(VIEWER_TOKEN).await.string_field("next_cursor");
-    assert_eq!(list_field(&shop, &format!("{path}?after={cursor}"), "amount").await, json!([1]));
-    shop.get(&path).buyer("bob").await.assert_problem(401, "unauthenticated");
+    assert_eq!(field_of_each_listed_item(&fixture, &path, "amount").await, json!([3, 2, 1]));
+    let cursor =
+        fixture.get(&format!("{path}?limit=2")).token(VIEWER_TOKEN).await.string_field("next_cursor");
+    assert_eq!(
+        field_of_each_listed_item(&fixture, &format!("{path}?after={cursor}"), "amount").await,
+        json!([1])
+    );
+    fixture.get(&path).buyer("bob").await.assert_problem(401, "unauthenticated");
 }
 
 #[tokio::test]
-async fn consistent_list_requires_role_and_leader() {
-    let shop = open_auth_gateway().with_phone_product().await;
+async fn consistent_list_requires_viewer_token_and_reachable_leader() {
+    let fixture = open_auth_gateway().with_phone_product().await;
     for list in ["products", "orders", "reservations", "products/phone/orders"] {
         let path = format!("/v1/{list}?consistent=true");
-        shop.get(&path).buyer("alice").await.assert_problem(401, "unauthenticated");
-        shop.backend.inject_fault(Fault::Error(SubmitError::Unavailable));
-        shop.get(&path).token(VIEWER_TOKEN).await.assert_problem(503, "unavailable");
-        shop.get(&path).token(VIEWER_TOKEN).await.assert_status(200);
+        fixture.get(&path).buyer("alice").await.assert_problem(401, "unauthenticated");
+        fixture.backend.inject_fault(Fault::Error(SubmitError::Unavailable));
+        fixture.get(&path).token(VIEWER_TOKEN).await.assert_problem(503, "unavailable");
+        fixture.get(&path).token(VIEWER_TOKEN).await.assert_status(200);
     }
 }

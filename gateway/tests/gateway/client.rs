@@ -62,10 +62,10 @@ impl TestRequest {
     }
 
     pub(crate) fn json(self, value: &Value) -> TestRequest {
-        self.typed_body("application/json", &value.to_string())
+        self.body_with_content_type("application/json", &value.to_string())
     }
 
-    pub(crate) fn typed_body(self, content_type: &str, body: &str) -> TestRequest {
+    pub(crate) fn body_with_content_type(self, content_type: &str, body: &str) -> TestRequest {
         self.header("Content-Type", content_type).body(Body::from(body.to_owned()))
     }
 

@@ -13,7 +13,7 @@ use crate::raw_http::{
 
 #[tokio::test]
 async fn connection_is_kept_alive() {
-    let (_shop, server) = start_default_server().await;
+    let (_fixture, server) = start_default_server().await;
     let mut conn = server.connect().await;
     for n in 0..3 {
         assert_eq!(conn.request(&raw_reservation_request(&format!("b-{n}"))).await, 201);
@@ -26,23 +26,23 @@ async fn connection_is_kept_alive() {
 
 #[tokio::test]
 async fn pipelined_requests_are_answered_in_order() {
-    let (shop, server) = start_default_server().await;
+    let (fixture, server) = start_default_server().await;
     let mut conn = server.connect().await;
-    let pipelined: String = (0..12).map(|n| raw_reservation_request(&format!("b-{n}"))).collect();
-    conn.send(&pipelined).await;
+    let pipelined_requests: String = (0..12).map(|n| raw_reservation_request(&format!("b-{n}"))).collect();
+    conn.send(&pipelined_requests).await;
     for n in 0..12 {
         let (status, body) = conn.expect_response().await;
         assert_eq!(status, if n < 10 { 201 } else { 409 }, "{body}");
     }
-    assert_eq!(shop.stock_counts("phone").await, [10, 0, 10, 0]);
+    assert_eq!(fixture.stock_counts("phone").await, [10, 0, 10, 0]);
     server.stop().await;
 }
 
 #[tokio::test]
 async fn half_closed_client_gets_response() {
-    let (shop, server) = start_default_server().await;
+    let (fixture, server) = start_default_server().await;
     let gate = RequestGate::new();
-    shop.backend.inject_fault(Fault::Blocked(gate.clone()));
+    fixture.backend.inject_fault(Fault::Blocked(gate.clone()));
     let mut conn = server.connect().await;
     conn.send(&raw_reservation_request("b-1")).await;
     conn.shutdown_write().await;
@@ -55,28 +55,28 @@ async fn half_closed_client_gets_response() {
 
 #[tokio::test]
 async fn disconnect_during_body_has_no_effect() {
-    let (shop, server) = start_default_server().await;
+    let (fixture, server) = start_default_server().await;
     let mut conn = server.connect().await;
     conn.send(&format!("{}Content-Length: 14\r\n\r\n{{\"quan", raw_reservation_head("b-1"))).await;
     drop(conn);
     let mut conn = server.connect().await;
     assert_eq!(conn.request(&raw_reservation_request("b-2")).await, 201);
-    assert_eq!(shop.stock_counts("phone").await, [10, 9, 1, 0]);
+    assert_eq!(fixture.stock_counts("phone").await, [10, 9, 1, 0]);
     assert_eq!(server.stop().await.aborted_connections, 0);
 }
 
 #[tokio::test]
 async fn incomplete_body_times_out() {
     let config = Config { request_timeout: Duration::from_millis(100), ..test_config(BuyerAuth::Open) };
-    let shop = GatewayFixture::new(config).with_phone_product().await;
-    let server = TestServer::start(&shop).await;
+    let fixture = GatewayFixture::new(config).with_phone_product().await;
+    let server = TestServer::start(&fixture).await;
     let mut conn = server.connect().await;
     conn.send(&format!("{}Content-Length: 14\r\n\r\n{{\"quan", raw_reservation_head("b-1"))).await;
     let (status, body) = conn.expect_response().await;
     assert_eq!(status, 408);
     assert!(body.contains("invalid_request"), "{body}");
     assert!(conn.is_closed().await);
-    assert_eq!(shop.stock_counts("phone").await, [10, 10, 0, 0]);
+    assert_eq!(fixture.stock_counts("phone").await, [10, 10, 0, 0]);
     server.stop().await;
 }
 
@@ -87,23 +87,23 @@ async fn header_timeout_closes_connection() {
         idle_timeout: Duration::from_millis(50),
         ..ConnectionConfig::default()
     };
-    let (shop, server) = start_server(short_timeout).await;
-    let mut silent = server.connect().await;
-    let mut slow = server.connect().await;
-    slow.send("GET /healthz HTTP/1.1\r\nHost: sh").await;
-    let mut idle = server.connect().await;
-    assert_eq!(idle.request(HEALTHZ_REQUEST).await, 200);
-    assert!(silent.is_closed().await && slow.is_closed().await && idle.is_closed().await);
+    let (fixture, server) = start_server(short_timeout).await;
+    let mut silent_conn = server.connect().await;
+    let mut slow_conn = server.connect().await;
+    slow_conn.send("GET /healthz HTTP/1.1\r\nHost: sh").await;
+    let mut idle_conn = server.connect().await;
+    assert_eq!(idle_conn.request(HEALTHZ_REQUEST).await, 200);
+    assert!(silent_conn.is_closed().await && slow_conn.is_closed().await && idle_conn.is_closed().await);
     for (phase, count) in [("first_request", 2), ("next_request", 1), ("answer", 0)] {
         let line = format!("flashsale_http_connections_slow_total{{with=\"{phase}\"}} {count}");
-        shop.assert_metric(&line).await;
+        fixture.assert_metric(&line).await;
     }
     server.stop().await;
 }
 
 #[tokio::test]
 async fn idle_connection_outlives_header_timeout_until_a_request_begins() {
-    let (_shop, server) = start_server(ConnectionConfig {
+    let (_fixture, server) = start_server(ConnectionConfig {
         header_read_timeout: Duration::from_millis(300),
         idle_timeout: Duration::from_secs(3_600),
         ..ConnectionConfig::default()
@@ -118,12 +118,12 @@ async fn idle_connection_outlives_header_timeout_until_a_request_begins() {
         );
     }
     conn.send("GET /healthz HTTP/1.1\r\nX: ").await;
-    let closed = async {
+    let send_until_closed = async {
         while conn.try_send("x").await {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(20), closed)
+    tokio::time::timeout(Duration::from_secs(20), send_until_closed)
         .await
         .expect("more bytes do not extend the timeout");
     server.stop().await;
@@ -131,7 +131,7 @@ async fn idle_connection_outlives_header_timeout_until_a_request_begins() {
 
 #[tokio::test]
 async fn idle_timeout_closes_connection() {
-    let (_shop, server) = start_server(ConnectionConfig {
+    let (_fixture, server) = start_server(ConnectionConfig {
         header_read_timeout: Duration::from_secs(3_600),
         idle_timeout: Duration::from_millis(50),
         ..ConnectionConfig::default()
@@ -145,10 +145,11 @@ async fn idle_timeout_closes_connection() {
 
 #[tokio::test]
 async fn oversized_headers_are_rejected() {
-    let (_shop, server) = start_default_server().await;
+    let (_fixture, server) = start_default_server().await;
     let mut conn = server.connect().await;
-    let long = format!("GET /healthz HTTP/1.1\r\nHost: shop\r\nX: {}\r\n\r\n", "x".repeat(32 * 1024));
-    conn.try_send(&long).await;
+    let oversized_request =
+        format!("GET /healthz HTTP/1.1\r\nHost: shop\r\nX: {}\r\n\r\n", "x".repeat(32 * 1024));
+    conn.try_send(&oversized_request).await;
     assert_eq!(conn.expect_response().await.0, 431);
     assert!(conn.is_closed().await);
     let mut conn = server.connect().await;
@@ -159,7 +160,7 @@ async fn oversized_headers_are_rejected() {
 
 #[tokio::test]
 async fn non_http_input_is_rejected() {
-    let (_shop, server) = start_default_server().await;
+    let (_fixture, server) = start_default_server().await;
     for text in ["hello\r\n\r\n", "GET / HTTP/9.9\r\n\r\n", "\x16\x03\x01\x02\r\n\r\n"] {
         let mut conn = server.connect().await;
         conn.try_send(text).await;
@@ -171,7 +172,7 @@ async fn non_http_input_is_rejected() {
 
 #[tokio::test]
 async fn oversized_body_is_rejected_early() {
-    let (_shop, server) = start_default_server().await;
+    let (_fixture, server) = start_default_server().await;
     let mut conn = server.connect().await;
     // With `Expect: 100-continue`, the client gets the error before it sends the body.
     let request =
@@ -191,7 +192,7 @@ async fn oversized_body_is_rejected_early() {
 
 #[tokio::test]
 async fn expect_continue_is_supported() {
-    let (_shop, server) = start_default_server().await;
+    let (_fixture, server) = start_default_server().await;
     let mut conn = server.connect().await;
     let request =
         format!("{}Expect: 100-continue\r\nContent-Length: 14\r\n\r\n", raw_reservation_head("b-1"));
@@ -203,7 +204,7 @@ async fn expect_continue_is_supported() {
 
 #[tokio::test]
 async fn chunked_body_is_accepted() {
-    let (_shop, server) = start_default_server().await;
+    let (_fixture, server) = start_default_server().await;
     let mut conn = server.connect().await;
     conn.send(&format!(
         "{}Transfer-Encoding: chunked\r\n\r\n7\r\n{{\"quant\r\n",
@@ -216,7 +217,7 @@ async fn chunked_body_is_accepted() {
 
 #[tokio::test]
 async fn large_response_respects_backpressure() {
-    let (_shop, server) = start_default_server().await;
+    let (_fixture, server) = start_default_server().await;
     let mut conn = server.connect().await;
     let path = "/v1/cluster/shards/9/snapshot";
     conn.send(&format!("GET {path} HTTP/1.1\r\nHost: shop\r\nAuthorization: Bearer {ADMIN_TOKEN}\r\n\r\n"))

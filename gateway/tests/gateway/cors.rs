@@ -15,13 +15,13 @@ fn cors_allowing(origins: &[&str]) -> Cors {
     cors
 }
 
-fn shop_with_cors(cors: Cors, in_flight_max: usize) -> GatewayFixture {
+fn gateway_with_cors(cors: Cors, in_flight_max: usize) -> GatewayFixture {
     GatewayFixture::new(Config { cors, in_flight_max, ..test_config(BuyerAuth::Service) })
 }
 
 /// Sends the preflight for a reservation request from `origin`.
-async fn send_preflight(shop: &GatewayFixture, origin: &str) -> TestResponse {
-    let request = TestRequest::new(&shop.app, Method::OPTIONS, "/v1/products/phone/reservations");
+async fn send_preflight(fixture: &GatewayFixture, origin: &str) -> TestResponse {
+    let request = TestRequest::new(&fixture.app, Method::OPTIONS, "/v1/products/phone/reservations");
     let request = request.header("Origin", origin).header("Access-Control-Request-Method", "POST");
     request.header("Access-Control-Request-Headers", "authorization,idempotency-key").await
 }
@@ -34,8 +34,8 @@ fn header_contains(response: &TestResponse, header: &str, item: &str) -> bool {
 
 #[tokio::test]
 async fn preflight_needs_no_token() {
-    let shop = shop_with_cors(cors_allowing(&["https://other.example", SHOP_ORIGIN]), 100);
-    let response = send_preflight(&shop, SHOP_ORIGIN).await;
+    let fixture = gateway_with_cors(cors_allowing(&["https://other.example", SHOP_ORIGIN]), 100);
+    let response = send_preflight(&fixture, SHOP_ORIGIN).await;
     assert_eq!((response.status, response.text()), (204, ""));
     assert_eq!(response.header("access-control-allow-origin"), Some(SHOP_ORIGIN));
     for method in ["GET", "POST", "PUT", "PATCH", "DELETE"] {
@@ -48,13 +48,13 @@ async fn preflight_needs_no_token() {
 
 #[tokio::test]
 async fn successes_and_errors_have_cors_headers() {
-    let shop = shop_with_cors(cors_allowing(&[SHOP_ORIGIN]), 100).with_phone_product().await;
-    let created = shop.reservation_request("phone", "b-1", "k", 1).token(crate::fixture::SERVICE_TOKEN);
+    let fixture = gateway_with_cors(cors_allowing(&[SHOP_ORIGIN]), 100).with_phone_product().await;
+    let created = fixture.reservation_request("phone", "b-1", "k", 1).token(crate::fixture::SERVICE_TOKEN);
     let created = created.header("Origin", SHOP_ORIGIN).await;
     created.assert_status(201);
-    let refused = shop.get("/v1/products").header("Origin", SHOP_ORIGIN).await;
+    let refused = fixture.get("/v1/products").header("Origin", SHOP_ORIGIN).await;
     refused.assert_problem(401, "unauthenticated");
-    let shed = shop_with_cors(cors_allowing(&[SHOP_ORIGIN]), 0)
+    let shed = gateway_with_cors(cors_allowing(&[SHOP_ORIGIN]), 0)
         .get("/v1/products")
         .header("Origin", SHOP_ORIGIN)
         .await;
@@ -70,10 +70,10 @@ async fn successes_and_errors_have_cors_headers() {
 
 #[tokio::test]
 async fn other_origins_are_not_allowed() {
-    let shop = shop_with_cors(cors_allowing(&[SHOP_ORIGIN]), 100);
+    let fixture = gateway_with_cors(cors_allowing(&[SHOP_ORIGIN]), 100);
     for origin in ["https://shop.example.evil.example", "http://shop.example", "null"] {
         let (preflight_response, get_response) =
-            (send_preflight(&shop, origin).await, shop.get("/healthz").header("Origin", origin).await);
+            (send_preflight(&fixture, origin).await, fixture.get("/healthz").header("Origin", origin).await);
         assert_eq!((preflight_response.status, get_response.status), (405, 200));
         for response in [preflight_response, get_response] {
             assert_eq!(response.header("access-control-allow-origin"), None, "{origin}");
@@ -89,7 +89,7 @@ async fn other_origins_are_not_allowed() {
 #[tokio::test]
 async fn wildcard_allows_any_origin() {
     let response =
-        send_preflight(&shop_with_cors(cors_allowing(&["*"]), 100), "https://anywhere.example").await;
+        send_preflight(&gateway_with_cors(cors_allowing(&["*"]), 100), "https://anywhere.example").await;
     assert_eq!(
         (response.status, response.header("access-control-allow-origin")),
         (204, Some("https://anywhere.example"))
@@ -97,11 +97,11 @@ async fn wildcard_allows_any_origin() {
 }
 
 #[tokio::test]
-async fn cors_is_off_by_default_and_on_admin_listener() {
-    let shop = open_auth_gateway();
-    let response = send_preflight(&shop, SHOP_ORIGIN).await;
+async fn cors_is_disabled_by_default_and_always_disabled_for_admin_listener() {
+    let fixture = open_auth_gateway();
+    let response = send_preflight(&fixture, SHOP_ORIGIN).await;
     response.assert_problem(405, "invalid_request");
-    let admin = shop_with_cors(cors_allowing(&["*"]), 100).gateway.admin_app();
+    let admin = gateway_with_cors(cors_allowing(&["*"]), 100).gateway.admin_app();
     let admin_response =
         TestRequest::new(&admin, Method::GET, "/healthz").header("Origin", SHOP_ORIGIN).await;
     for response in [response, admin_response] {
@@ -116,13 +116,13 @@ async fn cors_is_off_by_default_and_on_admin_listener() {
 
 #[tokio::test]
 async fn page_can_join_poll_and_leave_a_queue() {
-    let shop = with_shoe_group_in_mode(
-        shop_with_cors(cors_allowing(&[SHOP_ORIGIN]), 100),
+    let fixture = with_shoe_group_in_mode(
+        gateway_with_cors(cors_allowing(&[SHOP_ORIGIN]), 100),
         one_slot_queue_settings(),
     )
     .await;
     for (request, status) in
-        [(shop.post(QUEUE_PATH), 200), (shop.get(QUEUE_PATH), 200), (shop.delete(QUEUE_PATH), 204)]
+        [(fixture.post(QUEUE_PATH), 200), (fixture.get(QUEUE_PATH), 200), (fixture.delete(QUEUE_PATH), 204)]
     {
         let response = request.token(SERVICE_TOKEN).buyer("ann").header("Origin", SHOP_ORIGIN).await;
         assert_eq!(

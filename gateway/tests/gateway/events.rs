@@ -12,15 +12,15 @@ use crate::fixture::{
 };
 
 /// Fetches a page and returns its events, `next_cursor` and `has_more`.
-async fn fetch_page(shop: &GatewayFixture, query: &str) -> (Vec<Value>, String, bool) {
-    let page = shop.get(&format!("/v1/events{query}")).token(SERVICE_TOKEN).await.assert_status(200);
+async fn fetch_page(fixture: &GatewayFixture, query: &str) -> (Vec<Value>, String, bool) {
+    let page = fixture.get(&format!("/v1/events{query}")).token(SERVICE_TOKEN).await.assert_status(200);
     let events = page["data"].as_array().expect("JSON array").clone();
     let cursor = page["next_cursor"].as_str().expect("`next_cursor` is always set").to_owned();
     (events, cursor, page["has_more"] == true)
 }
 
 /// Summarizes each event as its type and status.
-fn summaries(events: &[Value]) -> Vec<String> {
+fn type_and_status_of_each(events: &[Value]) -> Vec<String> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     events
         .iter()
@@ -30,24 +30,24 @@ fn summaries(events: &[Value]) -> Vec<String> {
 
 #[tokio::test]
 async fn default_event_types_are_listed_in_order() {
-    let shop = open_auth_gateway().with_phone_product().await;
-    let order = shop.buy("phone", "alice").await;
+    let fixture = open_auth_gateway().with_phone_product().await;
+    let order = fixture.buy("phone", "alice").await;
     let refund = json!({ "amount": null, "restock": true });
-    let refund = shop
+    let refund = fixture
         .post(&format!("/v1/orders/{order}/refunds"))
         .token(ADMIN_TOKEN)
         .idempotency_key("r")
         .json(&refund);
     refund.await.assert_status(202);
     let adjustment = json!({ "delta": 5, "reason": "a box" });
-    let adjustment = shop
+    let adjustment = fixture
         .post("/v1/products/phone/stock-adjustments")
         .token(ADMIN_TOKEN)
         .idempotency_key("a")
         .json(&adjustment);
     adjustment.await.assert_status(201);
 
-    let (events, cursor, has_more) = fetch_page(&shop, "").await;
+    let (events, cursor, has_more) = fetch_page(&fixture, "").await;
     let expected = [
         "product open",
         "reservation held",
@@ -57,7 +57,7 @@ async fn default_event_types_are_listed_in_order() {
         "order refunded",
         "adjustment ",
     ];
-    assert_eq!(summaries(&events), expected);
+    assert_eq!(type_and_status_of_each(&events), expected);
     let types: BTreeSet<&str> = events.iter().filter_map(|event| event["type"].as_str()).collect();
     assert_eq!(types, EventType::DEFAULT.map(EventType::as_str).into(), "every default event type occurs");
     assert_eq!(events[3]["data"]["id"], *order);
@@ -65,12 +65,12 @@ async fn default_event_types_are_listed_in_order() {
     let ids: BTreeSet<&str> = events.iter().filter_map(|event| event["id"].as_str()).collect();
     assert_eq!(ids.len(), events.len(), "event ids are unique");
 
-    assert_eq!(fetch_page(&shop, "").await.0, events, "a second read returns identical events");
-    let (empty, same_cursor, _) = fetch_page(&shop, &format!("?after={cursor}")).await;
+    assert_eq!(fetch_page(&fixture, "").await.0, events, "a second read returns identical events");
+    let (empty, same_cursor, _) = fetch_page(&fixture, &format!("?after={cursor}")).await;
     assert_eq!((empty.len(), &same_cursor), (0, &cursor));
-    shop.reserve("phone", "bob").await;
-    let (next, _, _) = fetch_page(&shop, &format!("?after={cursor}")).await;
-    assert_eq!(summaries(&next), ["reservation held"]);
+    fixture.reserve("phone", "bob").await;
+    let (next, _, _) = fetch_page(&fixture, &format!("?after={cursor}")).await;
+    assert_eq!(type_and_status_of_each(&next), ["reservation held"]);
     assert_eq!(next[0]["data"]["buyer_id"], "bob");
     assert_eq!(
         next[0]["data"]["stream_url"],
@@ -81,24 +81,25 @@ async fn default_event_types_are_listed_in_order() {
 
 #[tokio::test]
 async fn pages_across_shards_have_no_gap_or_overlap() {
-    let shop = open_auth_gateway();
+    let fixture = open_auth_gateway();
     let products = ["phone", "pad", "pod", "pen", "pin"];
     for product in products {
-        shop.create_product(product, json!({})).await;
+        fixture.create_product(product, json!({})).await;
     }
     for buyer in ["a", "b", "c"] {
         for product in products {
-            shop.reservation_request(product, buyer, &format!("{product}-{buyer}"), 1)
+            fixture
+                .reservation_request(product, buyer, &format!("{product}-{buyer}"), 1)
                 .await
                 .assert_status(201);
-            shop.backend.advance_secs(1);
+            fixture.backend.advance_secs(1);
         }
     }
-    let (all, _, _) = fetch_page(&shop, "?limit=100").await;
+    let (all, _, _) = fetch_page(&fixture, "?limit=100").await;
     assert_eq!(all.len(), 4 * products.len());
     let (mut paged, mut query) = (Vec::new(), "?limit=3".to_owned());
     loop {
-        let (events, cursor, has_more) = fetch_page(&shop, &query).await;
+        let (events, cursor, has_more) = fetch_page(&fixture, &query).await;
         paged.extend(events);
         query = format!("?limit=3&after={cursor}");
         if !has_more {
@@ -117,36 +118,39 @@ async fn pages_across_shards_have_no_gap_or_overlap() {
 
 #[tokio::test]
 async fn after_now_returns_only_later_events() {
-    let shop = open_auth_gateway().with_phone_product().await;
-    let (empty, cursor, _) = fetch_page(&shop, "?after=now").await;
+    let fixture = open_auth_gateway().with_phone_product().await;
+    let (empty, cursor, _) = fetch_page(&fixture, "?after=now").await;
     assert_eq!(empty, Vec::<Value>::new());
-    shop.reserve("phone", "alice").await;
-    assert_eq!(summaries(&fetch_page(&shop, &format!("?after={cursor}")).await.0), ["reservation held"]);
+    fixture.reserve("phone", "alice").await;
+    assert_eq!(
+        type_and_status_of_each(&fetch_page(&fixture, &format!("?after={cursor}")).await.0),
+        ["reservation held"]
+    );
 }
 
 #[tokio::test]
-async fn missed_events_return_410() {
-    let shop = open_auth_gateway().with_phone_product().await;
-    let (_, cursor, _) = fetch_page(&shop, "?limit=1").await;
+async fn cursor_before_discarded_events_returns_410() {
+    let fixture = open_auth_gateway().with_phone_product().await;
+    let (_, cursor, _) = fetch_page(&fixture, "?limit=1").await;
     for shard in 0..SHARD_COUNT {
         // A shard retains events only for subscribed consumers, and `events` is the only one. Unsubscribing
         // it therefore discards the retained events.
         let name = || "events".parse().expect("valid name");
         let commands = [Command::Unsubscribe(name()), Command::Subscribe(name())];
-        shop.backend.apply(ShardId(shard), commands.into_iter().map(Proposal::new).collect());
+        fixture.backend.apply(ShardId(shard), commands.into_iter().map(Proposal::new).collect());
     }
     assert_eq!(
-        fetch_page(&shop, &format!("?after={cursor}")).await.0.len(),
+        fetch_page(&fixture, &format!("?after={cursor}")).await.0.len(),
         0,
         "the cursor had already passed every discarded event"
     );
-    let (_, old_cursor, _) = fetch_page(&shop, "").await;
-    shop.reserve("phone", "alice").await;
+    let (_, old_cursor, _) = fetch_page(&fixture, "").await;
+    fixture.reserve("phone", "alice").await;
     for shard in 0..SHARD_COUNT {
         let unsubscribe = Command::Unsubscribe("events".parse().expect("valid name"));
-        shop.backend.apply(ShardId(shard), vec![Proposal::new(unsubscribe)]);
+        fixture.backend.apply(ShardId(shard), vec![Proposal::new(unsubscribe)]);
     }
-    let missed = shop.get(&format!("/v1/events?after={old_cursor}")).token(SERVICE_TOKEN).await;
+    let missed = fixture.get(&format!("/v1/events?after={old_cursor}")).token(SERVICE_TOKEN).await;
     missed.assert_problem(410, "events_missed");
 
     let renamed = Config { cluster_name: "restored".to_owned(), ..test_config(BuyerAuth::Open) };
@@ -159,12 +163,13 @@ async fn missed_events_return_410() {
 }
 
 #[tokio::test]
-async fn events_require_service_role_and_this_clusters_cursor() {
-    let shop = open_auth_gateway();
-    shop.get("/v1/events").buyer("alice").await.assert_problem(401, "unauthenticated");
-    shop.get("/v1/events").token(VIEWER_TOKEN).await.assert_problem(403, "forbidden");
-    shop.get("/v1/events").token(ADMIN_TOKEN).await.assert_status(200);
-    let list_after = async |after| shop.get(&format!("/v1/events?after={after}")).token(SERVICE_TOKEN).await;
+async fn listing_requires_service_role_and_cursor_from_this_cluster() {
+    let fixture = open_auth_gateway();
+    fixture.get("/v1/events").buyer("alice").await.assert_problem(401, "unauthenticated");
+    fixture.get("/v1/events").token(VIEWER_TOKEN).await.assert_problem(403, "forbidden");
+    fixture.get("/v1/events").token(ADMIN_TOKEN).await.assert_status(200);
+    let list_after =
+        async |after| fixture.get(&format!("/v1/events?after={after}")).token(SERVICE_TOKEN).await;
     for foreign in ["then", "NOW", "AQAA", "AQAB____________"] {
         list_after(foreign).await.assert_problem(410, "events_missed");
     }
@@ -174,11 +179,11 @@ async fn events_require_service_role_and_this_clusters_cursor() {
 }
 
 /// Follows the cursor to the end of the list, and returns all events.
-async fn fetch_all_pages(shop: &GatewayFixture, query: &str) -> Vec<Value> {
-    let (mut all, mut cursor, mut has_more) = fetch_page(shop, query).await;
+async fn fetch_all_pages(fixture: &GatewayFixture, query: &str) -> Vec<Value> {
+    let (mut all, mut cursor, mut has_more) = fetch_page(fixture, query).await;
     while has_more {
         let events;
-        (events, cursor, has_more) = fetch_page(shop, &format!("{query}&after={cursor}")).await;
+        (events, cursor, has_more) = fetch_page(fixture, &format!("{query}&after={cursor}")).await;
         all.extend(events);
     }
     all
@@ -186,16 +191,16 @@ async fn fetch_all_pages(shop: &GatewayFixture, query: &str) -> Vec<Value> {
 
 #[tokio::test]
 async fn filtered_pages_have_no_gap_or_overlap() {
-    let shop = open_auth_gateway();
+    let fixture = open_auth_gateway();
     for product in ["phone", "pad", "pod", "pen", "pin"] {
-        shop.create_product(product, json!({})).await;
+        fixture.create_product(product, json!({})).await;
         for buyer in ["a", "b"] {
-            let order = shop.buy(product, buyer).await;
-            shop.return_units(&order, "k", 1).await.assert_status(201);
+            let order = fixture.buy(product, buyer).await;
+            fixture.return_units(&order, "k", 1).await.assert_status(201);
         }
     }
     let every_type = EventType::ALL.map(EventType::as_str).join(",");
-    let (all, _, _) = fetch_page(&shop, &format!("?limit=100&types={every_type}")).await;
+    let (all, _, _) = fetch_page(&fixture, &format!("?limit=100&types={every_type}")).await;
     let default_types = &["product", "reservation", "order"][..];
     for (filter, types) in [
         ("", default_types),
@@ -207,7 +212,7 @@ async fn filtered_pages_have_no_gap_or_overlap() {
         assert!(expected.len() >= 10);
         for limit in [1, 3, 100] {
             assert_eq!(
-                fetch_all_pages(&shop, &format!("?limit={limit}{filter}")).await,
+                fetch_all_pages(&fixture, &format!("?limit={limit}{filter}")).await,
                 expected,
                 "{limit}{filter}"
             );
@@ -218,36 +223,36 @@ async fn filtered_pages_have_no_gap_or_overlap() {
 // A request stops scanning at a time limit or at an event limit. Time is paused so that only the event limit
 // applies.
 #[tokio::test(start_paused = true)]
-async fn cursor_passes_skipped_events_in_large_bounded_steps() {
-    let shop = open_auth_gateway().with_phone_product().await;
-    shop.reserve("phone", "alice").await;
-    shop.backend.repeat_newest_event(shop.backend.product_view("phone").id.shard(SHARD_COUNT), 150_000);
-    let (events, cursor, has_more) = fetch_page(&shop, "?types=order").await;
+async fn request_scans_a_bounded_number_of_filtered_out_events() {
+    let fixture = open_auth_gateway().with_phone_product().await;
+    fixture.reserve("phone", "alice").await;
+    fixture.backend.repeat_newest_event(fixture.backend.product_view("phone").id.shard(SHARD_COUNT), 150_000);
+    let (events, cursor, has_more) = fetch_page(&fixture, "?types=order").await;
     assert_eq!((events.len(), has_more), (0, true));
-    let (events, _, has_more) = fetch_page(&shop, &format!("?types=order&after={cursor}")).await;
-    assert_eq!((events.len(), has_more, shop.backend.events_read()), (0, false, 150_002));
+    let (events, _, has_more) = fetch_page(&fixture, &format!("?types=order&after={cursor}")).await;
+    assert_eq!((events.len(), has_more, fixture.backend.events_read()), (0, false, 150_002));
 }
 
 #[tokio::test]
 async fn full_page_does_not_scan_later_events_of_other_shards() {
-    let shop = open_auth_gateway().with_phone_product().await;
+    let fixture = open_auth_gateway().with_phone_product().await;
     let shard_of = |id: &str| id.parse::<ProductId>().expect("valid id").shard(SHARD_COUNT);
     let other = ["pad", "pod", "pen", "pin"].into_iter().find(|id| shard_of(id) != shard_of("phone"));
     let other = other.expect("a product on another shard");
-    shop.create_product(other, json!({})).await;
-    shop.backend.repeat_newest_event(shard_of(other), 10_000);
-    shop.buy("phone", "alice").await;
-    shop.backend.repeat_newest_event(shard_of("phone"), 100);
-    let (events, _, has_more) = fetch_page(&shop, "?types=order&limit=20").await;
+    fixture.create_product(other, json!({})).await;
+    fixture.backend.repeat_newest_event(shard_of(other), 10_000);
+    fixture.buy("phone", "alice").await;
+    fixture.backend.repeat_newest_event(shard_of("phone"), 100);
+    let (events, _, has_more) = fetch_page(&fixture, "?types=order&limit=20").await;
     assert_eq!((events.len(), has_more), (20, true));
-    assert!(shop.backend.events_read() < 200, "{}", shop.backend.events_read());
+    assert!(fixture.backend.events_read() < 200, "{}", fixture.backend.events_read());
 }
 
 #[tokio::test]
 async fn unknown_event_type_is_rejected() {
-    let shop = open_auth_gateway();
+    let fixture = open_auth_gateway();
     for types in ["", "orders", "order,", "order;refund"] {
-        let response = shop.get(&format!("/v1/events?types={types}")).token(SERVICE_TOKEN).await;
+        let response = fixture.get(&format!("/v1/events?types={types}")).token(SERVICE_TOKEN).await;
         response.assert_invalid_request(&["`types`", "dispute, return"]);
     }
 }

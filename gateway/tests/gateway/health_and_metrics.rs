@@ -9,31 +9,31 @@ use crate::fixture::{ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, open_auth_gatewa
 
 #[tokio::test]
 async fn node_is_ready_until_drain() {
-    let shop = open_auth_gateway();
-    let (alive, ready) = (shop.get("/healthz").await, shop.get("/readyz").await);
+    let fixture = open_auth_gateway();
+    let (alive, ready) = (fixture.get("/healthz").await, fixture.get("/readyz").await);
     assert_eq!((alive.status, alive.text()), (200, "ok"));
     assert_eq!(ready.status, 200);
-    shop.backend.set_ready(Err("the meta group has no leader"));
-    shop.get("/readyz").await.assert_problem_detail(503, "unavailable", &["the meta group has no leader"]);
-    shop.backend.set_ready(Ok(()));
-    shop.gateway.drain_flag().start();
-    let draining = shop.get("/readyz").await;
+    fixture.backend.set_ready(Err("the meta group has no leader"));
+    fixture.get("/readyz").await.assert_problem_detail(503, "unavailable", &["the meta group has no leader"]);
+    fixture.backend.set_ready(Ok(()));
+    fixture.gateway.drain_flag().start();
+    let draining = fixture.get("/readyz").await;
     draining.assert_problem_detail(503, "unavailable", &["draining"]);
     assert_eq!(draining.header("retry-after"), Some("1"));
-    assert_eq!(shop.get("/healthz").await.status, 200);
-    shop.get("/v1/products").await.assert_status(200);
+    assert_eq!(fixture.get("/healthz").await.status, 200);
+    fixture.get("/v1/products").await.assert_status(200);
 }
 
 #[tokio::test]
-async fn attempts_are_counted_by_outcome_and_requests_timed_by_route() {
-    let shop = open_auth_gateway();
-    shop.create_product("phone", json!({ "stock": 1 })).await;
-    shop.reserve("phone", "b-1").await;
-    shop.reserve("phone", "b-1").await;
-    shop.reservation_request("phone", "b-2", "k", 1).await.assert_problem(409, "sold_out");
-    shop.reservation_request("phone", "b-2", "k", 0).await.assert_problem(400, "invalid_request");
-    shop.get("/elsewhere").await.assert_problem(404, "not_found");
-    let metrics = shop.get("/metrics").token(VIEWER_TOKEN).await;
+async fn metrics_count_reservation_outcomes_and_time_requests_by_route() {
+    let fixture = open_auth_gateway();
+    fixture.create_product("phone", json!({ "stock": 1 })).await;
+    fixture.reserve("phone", "b-1").await;
+    fixture.reserve("phone", "b-1").await;
+    fixture.reservation_request("phone", "b-2", "k", 1).await.assert_problem(409, "sold_out");
+    fixture.reservation_request("phone", "b-2", "k", 0).await.assert_problem(400, "invalid_request");
+    fixture.get("/elsewhere").await.assert_problem(404, "not_found");
+    let metrics = fixture.get("/metrics").token(VIEWER_TOKEN).await;
     assert_eq!(metrics.status, 200);
     assert!(
         metrics.header("content-type").is_some_and(|kind| kind.starts_with("application/openmetrics-text"))
@@ -56,27 +56,27 @@ async fn attempts_are_counted_by_outcome_and_requests_timed_by_route() {
 
 #[tokio::test]
 async fn home_page_links_resolve() {
-    let shop = open_auth_gateway();
-    let page = shop.get("/").await;
+    let fixture = open_auth_gateway();
+    let page = fixture.get("/").await;
     assert_eq!((page.status, page.header("content-type")), (200, Some("text/html; charset=utf-8")));
     for path in ["/healthz", "/readyz", "/problems", "/docs"] {
         assert!(page.text().contains(&format!("href=\"{path}\"")), "{}", page.text());
-        assert_eq!(shop.get(path).await.status, 200, "{path}");
+        assert_eq!(fixture.get(path).await.status, 200, "{path}");
     }
 }
 
 #[tokio::test]
-async fn admin_listener_separates_routes() {
-    let shop = GatewayFixture::new(Config {
+async fn operator_routes_are_served_only_on_the_admin_listener() {
+    let fixture = GatewayFixture::new(Config {
         operator_listener: OperatorListener::AdminListener,
         ..test_config(BuyerAuth::Open)
     });
-    let admin = shop.gateway.admin_app();
+    let admin = fixture.gateway.admin_app();
     let admin_get = |path| TestRequest::new(&admin, Method::GET, path);
     let body = crate::fixture::product_body(json!({}));
     let put =
         |app: &App| TestRequest::new(app, Method::PUT, "/v1/products/phone").token(ADMIN_TOKEN).json(&body);
-    put(&shop.app).await.assert_problem_detail(404, "not_found", &["admin listener"]);
+    put(&fixture.app).await.assert_problem_detail(404, "not_found", &["admin listener"]);
     put(&admin).await.assert_status(201);
     for path in [
         "/metrics",
@@ -85,22 +85,26 @@ async fn admin_listener_separates_routes() {
         "/v1/products/phone/orders",
         "/v1/products/phone/reservations",
     ] {
-        let on_public = shop.get(path).token(ADMIN_TOKEN).await;
+        let on_public = fixture.get(path).token(ADMIN_TOKEN).await;
         on_public.assert_problem_detail(404, "not_found", &["admin listener"]);
         assert_eq!(admin_get(path).token(ADMIN_TOKEN).await.status, 200, "{path}");
     }
     assert_eq!(admin_get("/metrics").await.status, 200);
     for path in ["/healthz", "/readyz", "/problems", "/v1/products", "/v1/products/phone/stock"] {
         assert_eq!(admin_get(path).await.status, 200, "{path}");
-        assert_eq!(shop.get(path).await.status, 200, "{path}");
+        assert_eq!(fixture.get(path).await.status, 200, "{path}");
     }
-    shop.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
-    let attempt = TestRequest::new(&admin, Method::POST, "/v1/products/phone/purchases")
+    fixture.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
+    let purchase_request = TestRequest::new(&admin, Method::POST, "/v1/products/phone/purchases")
         .buyer("b-2")
         .idempotency_key("k");
-    attempt.json(&json!({ "quantity": 1 })).await.assert_problem_detail(404, "not_found", &["http listener"]);
-    shop.get("/v1/nothing").await.assert_problem_detail(404, "not_found", &["no such route"]);
-    let (public, admin) = (shop.get("/").await, admin_get("/").await);
+    purchase_request.json(&json!({ "quantity": 1 })).await.assert_problem_detail(
+        404,
+        "not_found",
+        &["http listener"],
+    );
+    fixture.get("/v1/nothing").await.assert_problem_detail(404, "not_found", &["no such route"]);
+    let (public, admin) = (fixture.get("/").await, admin_get("/").await);
     assert!(!public.text().contains("/v1/audit") && admin.text().contains("/v1/audit"));
     assert!(public.text().contains("/v1/webhooks") && !admin.text().contains("/v1/webhooks"));
 }

@@ -6,44 +6,44 @@ use crate::fixture::{SERVICE_TOKEN, open_auth_gateway, service_auth_gateway};
 
 #[tokio::test]
 async fn retry_returns_original_response() {
-    let shop = open_auth_gateway().with_phone_product().await;
-    let first = shop.reservation_request("phone", "b-1", "k", 1).await;
+    let fixture = open_auth_gateway().with_phone_product().await;
+    let first = fixture.reservation_request("phone", "b-1", "k", 1).await;
     let id = first.string_field("id");
-    shop.delete(&format!("/v1/reservations/{id}")).buyer("b-1").await.assert_status(200);
+    fixture.delete(&format!("/v1/reservations/{id}")).buyer("b-1").await.assert_status(200);
     for key in ["k", "\"k\""] {
-        let retry = shop.reservation_request("phone", "b-1", key, 1).await;
+        let retry = fixture.reservation_request("phone", "b-1", key, 1).await;
         assert_eq!(retry.header("idempotent-replayed"), Some("true"));
         assert_eq!(retry.header("location"), first.header("location"));
         assert_eq!(retry.assert_status(201), first.assert_status(201));
     }
-    assert_eq!(shop.stock_counts("phone").await, [10, 10, 0, 0]);
+    assert_eq!(fixture.stock_counts("phone").await, [10, 10, 0, 0]);
 }
 
 #[tokio::test]
 async fn body_formatting_does_not_affect_replay() {
-    let shop = open_auth_gateway();
-    shop.create_product("phone", json!({ "max_per_buyer": 5 })).await;
-    shop.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
+    let fixture = open_auth_gateway();
+    fixture.create_product("phone", json!({ "max_per_buyer": 5 })).await;
+    fixture.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
     let path = "/v1/products/phone/reservations";
     let spaced = "{ \"reference\" : null,\n \"quantity\":1 }";
-    let retry = shop
+    let retry = fixture
         .post(path)
         .buyer("b-1")
         .idempotency_key("k")
-        .typed_body("application/json; charset=utf-8", spaced)
+        .body_with_content_type("application/json; charset=utf-8", spaced)
         .await;
     assert_eq!(retry.header("idempotent-replayed"), Some("true"));
-    shop.reservation_request("phone", "b-1", "k", 2).await.assert_problem(422, "idempotency_key_reused");
+    fixture.reservation_request("phone", "b-1", "k", 2).await.assert_problem(422, "idempotency_key_reused");
 }
 
 #[tokio::test]
 async fn keys_are_scoped_by_buyer_and_path() {
-    let shop = open_auth_gateway();
+    let fixture = open_auth_gateway();
     for id in ["phone", "pad"] {
-        shop.create_product(id, json!({})).await;
+        fixture.create_product(id, json!({})).await;
     }
     for (product, buyer) in [("phone", "b-1"), ("phone", "b-2"), ("pad", "b-1")] {
-        let response = shop.reservation_request(product, buyer, "k", 1).await;
+        let response = fixture.reservation_request(product, buyer, "k", 1).await;
         response.assert_status(201);
         assert_eq!(response.header("idempotent-replayed"), None, "{product} {buyer}");
     }
@@ -51,29 +51,29 @@ async fn keys_are_scoped_by_buyer_and_path() {
 
 #[tokio::test]
 async fn refusals_are_not_stored() {
-    let shop = open_auth_gateway().with_phone_product().await;
-    shop.admin_post("/v1/products/phone/pause", "k").await.assert_status(200);
-    shop.reservation_request("phone", "b-1", "k", 1).await.assert_problem(403, "sale_paused");
-    shop.admin_post("/v1/products/phone/resume", "k").await.assert_status(200);
-    let response = shop.reservation_request("phone", "b-1", "k", 1).await;
+    let fixture = open_auth_gateway().with_phone_product().await;
+    fixture.admin_post("/v1/products/phone/pause", "k").await.assert_status(200);
+    fixture.reservation_request("phone", "b-1", "k", 1).await.assert_problem(403, "sale_paused");
+    fixture.admin_post("/v1/products/phone/resume", "k").await.assert_status(200);
+    let response = fixture.reservation_request("phone", "b-1", "k", 1).await;
     response.assert_status(201);
     assert_eq!(response.header("idempotent-replayed"), None);
 }
 
 #[tokio::test]
-async fn buyer_and_role_keys_do_not_collide() {
-    let shop = service_auth_gateway().with_phone_product().await;
-    let id = shop.reserve("phone", "service").await;
+async fn buyer_named_service_does_not_share_keys_with_service_token() {
+    let fixture = service_auth_gateway().with_phone_product().await;
+    let id = fixture.reserve("phone", "service").await;
     let path = format!("/v1/reservations/{id}/checkout");
-    shop.post(&path).token(SERVICE_TOKEN).buyer("service").idempotency_key("k").await.assert_status(200);
-    let response = shop.post(&path).token(SERVICE_TOKEN).idempotency_key("k").await;
+    fixture.post(&path).token(SERVICE_TOKEN).buyer("service").idempotency_key("k").await.assert_status(200);
+    let response = fixture.post(&path).token(SERVICE_TOKEN).idempotency_key("k").await;
     response.assert_problem(409, "conflict");
 }
 
 #[tokio::test]
-async fn percent_encoded_path_shares_keys() {
-    let shop = open_auth_gateway().with_phone_product().await;
-    shop.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
-    let retry = shop.reservation_request("%70hone", "b-1", "k", 1).await;
+async fn retry_with_percent_encoded_path_is_replayed() {
+    let fixture = open_auth_gateway().with_phone_product().await;
+    fixture.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
+    let retry = fixture.reservation_request("%70hone", "b-1", "k", 1).await;
     assert_eq!(retry.header("idempotent-replayed"), Some("true"));
 }

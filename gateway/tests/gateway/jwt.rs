@@ -32,41 +32,41 @@ pub(crate) fn sign_claims(claims: &Value) -> String {
 
 #[tokio::test]
 async fn jwt_subject_is_the_buyer() {
-    let shop = jwt_auth_gateway().with_phone_product().await;
-    let attempt =
-        shop.post("/v1/products/phone/reservations").idempotency_key("k").json(&json!({ "quantity": 1 }));
-    let created = attempt.token(&buyer_token("alice")).await;
+    let fixture = jwt_auth_gateway().with_phone_product().await;
+    let request =
+        fixture.post("/v1/products/phone/reservations").idempotency_key("k").json(&json!({ "quantity": 1 }));
+    let created = request.token(&buyer_token("alice")).await;
     assert_eq!(created.assert_status(201)["buyer_id"], "alice");
     let path = format!("/v1/reservations/{}", created.string_field("id"));
-    shop.get(&path).token(&buyer_token("alice")).await.assert_status(200);
-    shop.get(&path).token(&buyer_token("bob")).await.assert_problem(404, "not_found");
-    shop.delete(&path).token(&buyer_token("bob")).await.assert_problem(404, "not_found");
-    assert_eq!(shop.get(&path).token(VIEWER_TOKEN).await.assert_status(200)["buyer_id"], "alice");
-    shop.delete(&path).token(&buyer_token("alice")).await.assert_status(200);
+    fixture.get(&path).token(&buyer_token("alice")).await.assert_status(200);
+    fixture.get(&path).token(&buyer_token("bob")).await.assert_problem(404, "not_found");
+    fixture.delete(&path).token(&buyer_token("bob")).await.assert_problem(404, "not_found");
+    assert_eq!(fixture.get(&path).token(VIEWER_TOKEN).await.assert_status(200)["buyer_id"], "alice");
+    fixture.delete(&path).token(&buyer_token("alice")).await.assert_status(200);
 }
 
 #[tokio::test]
 async fn jwt_cannot_act_for_another_buyer() {
-    let shop = jwt_auth_gateway();
-    shop.create_product("phone", json!({ "max_per_buyer": 2 })).await;
-    let attempt = |buyer: &str, key: &str| shop.reservation_request("phone", buyer, key, 1);
-    attempt("alice", "k-1").token(&buyer_token("alice")).await.assert_status(201);
-    attempt("bob", "k-2").token(&buyer_token("alice")).await.assert_problem_detail(
+    let fixture = jwt_auth_gateway();
+    fixture.create_product("phone", json!({ "max_per_buyer": 2 })).await;
+    let reserve = |buyer: &str, key: &str| fixture.reservation_request("phone", buyer, key, 1);
+    reserve("alice", "k-1").token(&buyer_token("alice")).await.assert_status(201);
+    reserve("bob", "k-2").token(&buyer_token("alice")).await.assert_problem_detail(
         403,
         "forbidden",
         &["sub", "Buyer-Id"],
     );
     // Service and admin tokens can still act for any buyer.
-    attempt("bob", "k-3").token(SERVICE_TOKEN).await.assert_status(201);
-    attempt("carol", "k-4").token(ADMIN_TOKEN).await.assert_status(201);
-    attempt("bob", "k-5").await.assert_problem_detail(401, "unauthenticated", &["JWT"]);
+    reserve("bob", "k-3").token(SERVICE_TOKEN).await.assert_status(201);
+    reserve("carol", "k-4").token(ADMIN_TOKEN).await.assert_status(201);
+    reserve("bob", "k-5").await.assert_problem_detail(401, "unauthenticated", &["JWT"]);
 }
 
 #[tokio::test]
 async fn invalid_jwt_error_names_the_cause() {
-    let shop = jwt_auth_gateway();
+    let fixture = jwt_auth_gateway();
     let assert_rejected = async |token: &str, fragments: &[&str]| {
-        let response = shop.get("/v1/reservations").token(token).await;
+        let response = fixture.get("/v1/reservations").token(token).await;
         response.assert_problem_detail(401, "unauthenticated", fragments);
         assert_eq!(response.header("www-authenticate"), Some("Bearer"));
     };

@@ -7,11 +7,11 @@ use crate::fixture::{ADMIN_TOKEN, GatewayFixture, open_auth_gateway};
 
 /// Creates the product `shoe` with 10 units, all in lane 1. The buyers `dora` and `frank` reserve from that
 /// lane.
-async fn shop_with_lanes() -> GatewayFixture {
-    let shop = open_auth_gateway();
-    assert_eq!(shop.create_product("shoe", json!({ "lanes": 3 })).await["lanes"], 3);
-    shop.backend.move_all_units(&"shoe".parse().expect("valid id"), 0, 1);
-    shop
+async fn gateway_with_lanes() -> GatewayFixture {
+    let fixture = open_auth_gateway();
+    assert_eq!(fixture.create_product("shoe", json!({ "lanes": 3 })).await["lanes"], 3);
+    fixture.backend.move_all_units(&"shoe".parse().expect("valid id"), 0, 1);
+    fixture
 }
 
 fn stock_counts(stock: &Value) -> [u64; 4] {
@@ -20,20 +20,24 @@ fn stock_counts(stock: &Value) -> [u64; 4] {
 
 #[tokio::test]
 async fn reads_edits_and_adjustments_show_the_whole_product() {
-    let shop = shop_with_lanes().await;
-    shop.buy("shoe", "dora").await;
-    shop.reserve("shoe", "frank").await;
-    let product = shop.get("/v1/products/shoe").await.assert_status(200);
+    let fixture = gateway_with_lanes().await;
+    fixture.buy("shoe", "dora").await;
+    fixture.reserve("shoe", "frank").await;
+    let product = fixture.get("/v1/products/shoe").await.assert_status(200);
     assert_eq!(
         (stock_counts(&product["current_stock"]), &product["status"]),
         ([10, 8, 1, 1], &json!("open"))
     );
-    let edited = shop.patch_product("shoe", &json!({ "max_per_buyer": 2 })).await.assert_status(200);
+    let edited = fixture.patch_product("shoe", &json!({ "max_per_buyer": 2 })).await.assert_status(200);
     assert_eq!(stock_counts(&edited["current_stock"]), [10, 8, 1, 1]);
-    shop.reservation_request("shoe", "frank", "second", 1).await.assert_status(201);
+    fixture.reservation_request("shoe", "frank", "second", 1).await.assert_status(201);
 
     let adjust = |key, body| {
-        shop.post("/v1/products/shoe/stock-adjustments").token(ADMIN_TOKEN).idempotency_key(key).json(&body)
+        fixture
+            .post("/v1/products/shoe/stock-adjustments")
+            .token(ADMIN_TOKEN)
+            .idempotency_key(key)
+            .json(&body)
     };
     let count = json!({ "on_hand": 4, "expected_sold": 1, "reason": "recount" });
     let adjustment = adjust("count", count.clone()).await.assert_status(201);
@@ -45,47 +49,55 @@ async fn reads_edits_and_adjustments_show_the_whole_product() {
 }
 
 #[tokio::test]
-async fn slow_reduction_has_no_effect_after_its_retry_was_refused() {
-    let (shop, gate) = (shop_with_lanes().await, RequestGate::new());
+async fn delayed_stock_reduction_has_no_effect_after_its_retry_was_refused() {
+    let (fixture, gate) = (gateway_with_lanes().await, RequestGate::new());
     let adjust = |key: &str, delta: i64| {
         let body = json!({ "delta": delta, "reason": "recount" });
-        shop.post("/v1/products/shoe/stock-adjustments").token(ADMIN_TOKEN).idempotency_key(key).json(&body)
+        fixture
+            .post("/v1/products/shoe/stock-adjustments")
+            .token(ADMIN_TOKEN)
+            .idempotency_key(key)
+            .json(&body)
     };
-    shop.backend.inject_fault(Fault::Blocked(gate.clone()));
+    fixture.backend.inject_fault(Fault::Blocked(gate.clone()));
     let slow = tokio::spawn(adjust("lost", -11).send());
     gate.wait_for_arrival().await;
     adjust("lost", -11).await.assert_problem(409, "stock_committed");
     adjust("found", 5).await.assert_status(201);
     gate.release_one();
     slow.await.expect("the request does not panic").assert_problem(503, "unavailable");
-    assert_eq!(shop.backend.product_view("shoe").stock.total, 15);
+    assert_eq!(fixture.backend.product_view("shoe").stock.total, 15);
     adjust("lost", -11).await.assert_status(201);
 }
 
 #[tokio::test]
-async fn pause_succeeds_only_once_every_lane_has_it() {
+async fn pause_succeeds_only_when_every_lane_is_paused() {
     for path in ["/v1/products/shoe/pause", "/v1/groups/shoe/pause"] {
-        let shop = shop_with_lanes().await;
-        shop.backend.set_lane_syncs_failing(true);
-        shop.admin_post(path, "pause").await.assert_problem_detail(504, "outcome_unknown", &["every lane"]);
-        shop.backend.set_lane_syncs_failing(false);
-        shop.admin_post(path, "pause").await.assert_status(200);
-        shop.reservation_request("shoe", "dora", "late", 1).await.assert_problem(403, "sale_paused");
+        let fixture = gateway_with_lanes().await;
+        fixture.backend.set_lane_syncs_failing(true);
+        fixture.admin_post(path, "pause").await.assert_problem_detail(
+            504,
+            "outcome_unknown",
+            &["every lane"],
+        );
+        fixture.backend.set_lane_syncs_failing(false);
+        fixture.admin_post(path, "pause").await.assert_status(200);
+        fixture.reservation_request("shoe", "dora", "late", 1).await.assert_problem(403, "sale_paused");
     }
 }
 
 #[tokio::test]
 async fn incompatible_settings_are_refused_with_the_reason() {
-    let shop = shop_with_lanes().await;
+    let fixture = gateway_with_lanes().await;
     let limit = json!({ "max_per_buyer_in_group": 1 });
-    shop.put_product("shoe.42", limit).await.assert_problem_detail(
+    fixture.put_product("shoe.42", limit).await.assert_problem_detail(
         409,
         "conflict",
         &["`lanes`", "group limit"],
     );
-    let waitlist = shop.patch_product("shoe", &json!({ "waitlist": true })).await;
+    let waitlist = fixture.patch_product("shoe", &json!({ "waitlist": true })).await;
     waitlist.assert_problem_detail(409, "conflict", &["`lanes`", "`waitlist`"]);
-    shop.put_product("shoe", json!({})).await.assert_problem_detail(
+    fixture.put_product("shoe", json!({})).await.assert_problem_detail(
         409,
         "conflict",
         &["`lanes` cannot be changed", "--lanes 3"],

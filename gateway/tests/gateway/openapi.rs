@@ -9,8 +9,8 @@ use crate::api_reference::{api_reference_sections, home_page_routes};
 use crate::client::TestRequest;
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, open_auth_gateway, test_config};
 
-async fn fetch_document(shop: &GatewayFixture) -> Value {
-    let response = shop.get("/openapi.json").await;
+async fn fetch_document(fixture: &GatewayFixture) -> Value {
+    let response = fixture.get("/openapi.json").await;
     assert_eq!(response.header("content-type"), Some("application/json"));
     response.assert_status(200)
 }
@@ -51,13 +51,13 @@ async fn references_and_links_resolve() {
         operator_listener: OperatorListener::AdminListener,
         ..test_config(BuyerAuth::Service)
     });
-    let admin =
+    let admin_response =
         TestRequest::new(&split_listeners.gateway.admin_app(), axum::http::Method::GET, "/openapi.json")
             .await;
     for document in [
         fetch_document(&open_auth_gateway()).await,
         fetch_document(&split_listeners).await,
-        admin.assert_status(200),
+        admin_response.assert_status(200),
     ] {
         let (mut references, mut ids, mut link_maps) = (Vec::new(), Vec::new(), Vec::new());
         collect_fields(&document, "$ref", &mut references);
@@ -100,37 +100,39 @@ fn error_codes(document: &Value, operation: &Value) -> BTreeSet<String> {
 /// Validation runs first, so a 404 or 409 also shows that the body is valid.
 #[tokio::test]
 async fn request_examples_are_accepted() {
-    let (shop, mut checked) = (open_auth_gateway(), 0);
-    let document = fetch_document(&shop).await;
-    shop.create_product("phone", json!({})).await;
-    shop.create_product("boot", json!({"price": {"amount": 12900, "currency": "usd"}, "stock": 100})).await;
-    shop.create_product("sneaker.42", json!({"waitlist": true})).await;
-    let order = shop.buy("phone", "bob").await;
+    let (fixture, mut checked_count) = (open_auth_gateway(), 0);
+    let document = fetch_document(&fixture).await;
+    fixture.create_product("phone", json!({})).await;
+    fixture
+        .create_product("boot", json!({"price": {"amount": 12900, "currency": "usd"}, "stock": 100}))
+        .await;
+    fixture.create_product("sneaker.42", json!({"waitlist": true})).await;
+    let order = fixture.buy("phone", "bob").await;
     for (route, operation) in operations(&document) {
         let schema = operation["requestBody"]["content"]["application/json"]["schema"]["$ref"].as_str();
         let example = schema.and_then(|schema| document.pointer(&format!("{}/examples/0", &schema[1..])));
         let Some(example) = example else { continue };
-        let buyer = format!("buyer-{checked}");
-        let reservation = shop.reserve("boot", &buyer).await;
+        let buyer = format!("buyer-{checked_count}");
+        let reservation = fixture.reserve("boot", &buyer).await;
         let (method, path) = route.split_once(' ').expect("route has a method and a path");
         let path = path
             .replace("products/{id}", "products/sneaker.42")
             .replace("orders/{id}", &format!("orders/{order}"))
             .replace("{id}", &reservation)
             .replace("{group}", "sneaker");
-        let request = TestRequest::new(&shop.app, method.parse().expect("valid method"), &path);
+        let request = TestRequest::new(&fixture.app, method.parse().expect("valid method"), &path);
         let response = request.token(ADMIN_TOKEN).buyer(&buyer).idempotency_key(&route).json(example).await;
         assert!(![400, 415].contains(&response.status), "{route}: {}", response.text());
-        checked += 1;
+        checked_count += 1;
     }
-    assert!(checked >= 16, "{checked}");
+    assert!(checked_count >= 16, "{checked_count}");
 }
 
 #[tokio::test]
 async fn document_lists_error_codes_from_api_reference() {
     let document = fetch_document(&open_auth_gateway()).await;
     let operations = operations(&document);
-    let mut checked = 0;
+    let mut checked_count = 0;
     for (route, section) in api_reference_sections() {
         let (_, operation) = operations
             .iter()
@@ -141,10 +143,10 @@ async fn document_lists_error_codes_from_api_reference() {
         for code in ErrorCode::ALL.into_iter().filter(|code| code.status().as_u16() != 402) {
             let code = code.as_str();
             if section.contains(&format!("`{code}`")) {
-                checked += 1;
+                checked_count += 1;
                 assert!(codes.contains(code), "{route} should list {code}: {codes:?}");
             }
         }
     }
-    assert!(checked > 25, "{checked}");
+    assert!(checked_count > 25, "{checked_count}");
 }

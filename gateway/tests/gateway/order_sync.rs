@@ -7,38 +7,38 @@ use engine::view::{Dispute, RefundStatus};
 use serde_json::{Value, json};
 
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway};
-use crate::payments::{authorize_payment, shop_with_provider_product};
+use crate::payments::{authorize_payment, gateway_with_provider_product};
 
 /// A gateway with one order, whose payment of 99,900 cents has been captured.
 struct CapturedOrderFixture {
-    shop: GatewayFixture,
+    gateway: GatewayFixture,
     reservation_id: String,
     order_id: String,
 }
 
 impl CapturedOrderFixture {
     async fn new() -> CapturedOrderFixture {
-        let shop = shop_with_provider_product().await;
-        let (reservation_id, order_id) = authorize_payment(&shop).await;
-        shop.backend.report_provider_result(&reservation_id, ProviderResult::Captured);
-        CapturedOrderFixture { shop, reservation_id, order_id }
+        let gateway = gateway_with_provider_product().await;
+        let (reservation_id, order_id) = authorize_payment(&gateway).await;
+        gateway.backend.report_provider_result(&reservation_id, ProviderResult::Captured);
+        CapturedOrderFixture { gateway, reservation_id, order_id }
     }
 
     /// Requests a sync, then feeds `refunds` and `disputes` to the engine as the provider's answer. The
     /// request comes first because the engine ignores an answer that nobody requested.
     async fn sync(&self, refunds: Vec<ObservedRefund>, disputes: Vec<Dispute>) {
         let requested =
-            self.shop.post(&format!("/v1/orders/{}/sync", self.order_id)).token(ADMIN_TOKEN).await;
-        assert_eq!(requested.assert_status(202), self.shop.get_order(&self.order_id).await);
+            self.gateway.post(&format!("/v1/orders/{}/sync", self.order_id)).token(ADMIN_TOKEN).await;
+        assert_eq!(requested.assert_status(202), self.gateway.get_order(&self.order_id).await);
         let order = self.order_id.parse().expect("valid id");
         let payment = ObservedPayment { order, captured_amount: 99_900, refunds, disputes };
-        self.shop
+        self.gateway
             .backend
             .report_provider_result(&self.reservation_id, ProviderResult::Synced(Box::new(payment)));
     }
 
     async fn fetch_list(&self, path: &str) -> Value {
-        self.shop.get(path).token(SERVICE_TOKEN).await.assert_status(200)["data"].clone()
+        self.gateway.get(path).token(SERVICE_TOKEN).await.assert_status(200)["data"].clone()
     }
 }
 
@@ -55,15 +55,16 @@ fn dispute(status: &str) -> Dispute {
 
 #[tokio::test]
 async fn refund_shows_its_source() {
-    let sale = CapturedOrderFixture::new().await;
+    let fixture = CapturedOrderFixture::new().await;
     let (id, status) = ("re_1".parse().expect("valid id"), RefundStatus::Succeeded);
-    sale.sync(vec![ObservedRefund { id, own_refund_id: None, amount: 500, status, error: None }], vec![])
+    fixture
+        .sync(vec![ObservedRefund { id, own_refund_id: None, amount: 500, status, error: None }], vec![])
         .await;
-    let path = format!("/v1/orders/{}/refunds", sale.order_id);
-    let provider_refund = &sale.fetch_list(&path).await[0];
+    let path = format!("/v1/orders/{}/refunds", fixture.order_id);
+    let provider_refund = &fixture.fetch_list(&path).await[0];
     assert_eq!((&provider_refund["source"], &provider_refund["amount"]), (&json!("provider"), &json!(500)));
-    let remaining_refund = sale
-        .shop
+    let remaining_refund = fixture
+        .gateway
         .post(&path)
         .token(ADMIN_TOKEN)
         .idempotency_key("k")
@@ -75,28 +76,29 @@ async fn refund_shows_its_source() {
 
 #[tokio::test]
 async fn dispute_is_shown_on_order_in_audit_and_as_opt_in_event() {
-    let sale = CapturedOrderFixture::new().await;
-    let default_events = sale.fetch_list("/v1/events?limit=100").await;
+    let fixture = CapturedOrderFixture::new().await;
+    let default_events = fixture.fetch_list("/v1/events?limit=100").await;
     for (index, (status, is_open)) in [("needs_response", true), ("won", false)].into_iter().enumerate() {
-        sale.sync(vec![], vec![dispute(status)]).await;
+        fixture.sync(vec![], vec![dispute(status)]).await;
         let expected = json!({
-            "id": "dp_1", "order_id": sale.order_id, "status": status, "open": is_open, "reason": "fraudulent",
+            "id": "dp_1", "order_id": fixture.order_id, "status": status, "open": is_open, "reason": "fraudulent",
             "amount": 99_900, "currency": "usd", "evidence_due_by": "2025-11-24T00:00:00.000Z",
             "created_at": "2025-11-23T00:00:00.000Z",
         });
-        assert_eq!(sale.shop.get_order(&sale.order_id).await["dispute"], expected);
-        let event = &sale.fetch_list("/v1/events?types=dispute").await[index];
+        assert_eq!(fixture.gateway.get_order(&fixture.order_id).await["dispute"], expected);
+        let event = &fixture.fetch_list("/v1/events?types=dispute").await[index];
         assert_eq!((&event["type"], &event["data"]), (&json!("dispute"), &expected));
-        let payments = &sale.shop.get("/v1/audit").token(VIEWER_TOKEN).await.assert_status(200)["payments"];
+        let payments =
+            &fixture.gateway.get("/v1/audit").token(VIEWER_TOKEN).await.assert_status(200)["payments"];
         assert_eq!(payments["alarms"]["disputed"], u64::from(is_open));
         assert_eq!(payments["open_alarms"][0]["alarm"].as_str(), is_open.then_some("disputed"));
     }
-    assert_eq!(sale.fetch_list("/v1/events?limit=100").await, default_events);
+    assert_eq!(fixture.fetch_list("/v1/events?limit=100").await, default_events);
 }
 
 #[tokio::test]
 async fn captured_amount_is_set_by_capture() {
-    let shop = shop_with_provider_product().await;
+    let shop = gateway_with_provider_product().await;
     let (reservation, order) = authorize_payment(&shop).await;
     assert_eq!(shop.get_order(&order).await["captured_amount"], Value::Null);
     shop.backend.report_provider_result(&reservation, ProviderResult::PartiallyCaptured(50_000));

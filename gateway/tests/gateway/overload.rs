@@ -33,22 +33,26 @@ async fn repeat_request_until(conn: &mut RawConnection, request: &str, is_done: 
 #[tokio::test]
 async fn new_client_evicts_only_the_longest_idle_connection() {
     let (shop, server) = server_with_connection_limit(3).await;
-    let mut open = join_all([server.connect(), server.connect(), server.connect()]).await;
+    let mut connections = join_all([server.connect(), server.connect(), server.connect()]).await;
     // Use each connection for 5 ms, because the server compares idle times in milliseconds. Connection 1 ends
     // up idle the longest.
     for index in [0, 1, 2, 0, 2] {
         let until = Instant::now() + Duration::from_millis(5);
         assert!(
-            repeat_request_until(&mut open[index], NOT_FOUND_REQUEST, || Instant::now() > until).await,
+            repeat_request_until(&mut connections[index], NOT_FOUND_REQUEST, || Instant::now() > until).await,
             "no client waits"
         );
     }
     let mut new = server.connect().await;
     assert_eq!(new.request(HEALTHZ_REQUEST).await, 200);
-    assert!(open.remove(1).is_closed().await);
-    open.push(new);
+    assert!(connections.remove(1).is_closed().await);
+    connections.push(new);
     for index in [0, 1, 2, 0, 1, 2] {
-        assert_eq!(open[index].request(NOT_FOUND_REQUEST).await, 404, "the other connections stay open");
+        assert_eq!(
+            connections[index].request(NOT_FOUND_REQUEST).await,
+            404,
+            "the other connections stay open"
+        );
     }
     shop.assert_metric("flashsale_http_connections_evicted_total 1").await;
     server.stop().await;
@@ -213,7 +217,7 @@ async fn payments_bypass_the_in_flight_limit() {
 
 /// Returns a gateway that has used up its global rate limit of `burst` requests, and the id of a reservation
 /// that buyer `b-1` holds.
-async fn shop_at_global_limit(burst: u32) -> (GatewayFixture, String) {
+async fn gateway_at_global_rate_limit(burst: u32) -> (GatewayFixture, String) {
     let limits =
         LimiterConfig { global: format!("1/h burst {burst}").parse().ok(), ..LimiterConfig::default() };
     let shop =
@@ -225,13 +229,13 @@ async fn shop_at_global_limit(burst: u32) -> (GatewayFixture, String) {
 
 #[tokio::test]
 async fn payments_bypass_the_global_rate_limit() {
-    let (shop, id) = shop_at_global_limit(100).await;
+    let (shop, id) = gateway_at_global_rate_limit(100).await;
     assert_payments_have_priority(&shop, &id, 429).await;
 }
 
 #[tokio::test]
-async fn each_kind_of_payment_request_has_its_own_global_rate() {
-    let (shop, id) = shop_at_global_limit(1).await;
+async fn each_kind_of_payment_request_has_its_own_global_rate_limit() {
+    let (shop, id) = gateway_at_global_rate_limit(1).await;
     let path = format!("/v1/reservations/{id}");
     for path in ["/v1/payment-config", path.as_str()] {
         assert_ne!(shop.get(path).buyer("b-1").await.status, 429);

@@ -13,25 +13,29 @@ use crate::jwt;
 async fn pay_and_purchase(token: &str, fields: &Value) -> Vec<(TestResponse, Option<PaymentParams>)> {
     let mut results = Vec::new();
     for is_purchase in [false, true] {
-        let shop = jwt::jwt_auth_gateway();
-        shop.create_product("phone", json!({ "payment": "provider" })).await;
-        let response = pay_or_purchase_request(&shop, is_purchase, fields.clone())
+        let fixture = jwt::jwt_auth_gateway();
+        fixture.create_product("phone", json!({ "payment": "provider" })).await;
+        let response = pay_or_purchase_request(&fixture, is_purchase, fields.clone())
             .await
             .token(token)
             .buyer("b-1")
             .idempotency_key("k")
             .await;
-        results.push((response, shop.backend.last_payment_params()));
+        results.push((response, fixture.backend.last_payment_params()));
     }
     results
 }
 
-async fn pay_or_purchase_request(shop: &GatewayFixture, is_purchase: bool, mut fields: Value) -> TestRequest {
+async fn pay_or_purchase_request(
+    fixture: &GatewayFixture,
+    is_purchase: bool,
+    mut fields: Value,
+) -> TestRequest {
     if is_purchase {
         fields["quantity"] = json!(1);
-        return shop.post("/v1/products/phone/purchases").json(&fields);
+        return fixture.post("/v1/products/phone/purchases").json(&fields);
     }
-    shop.post(&format!("/v1/reservations/{}/payment", shop.reserve("phone", "b-1").await)).json(&fields)
+    fixture.post(&format!("/v1/reservations/{}/payment", fixture.reserve("phone", "b-1").await)).json(&fields)
 }
 
 async fn accepted_params(token: &str, fields: &Value) -> PaymentParams {
@@ -60,7 +64,7 @@ async fn absent_null_and_empty_fields_set_no_option() {
 }
 
 #[tokio::test]
-async fn buyer_can_send_token_email_and_app_url() {
+async fn buyer_can_send_confirmation_token_email_and_return_url() {
     let fields = json!({
         "confirmation_token": "ctoken_1", "receipt_email": " o'neil+shop@bücher.example ",
         "return_url": "myshop://paid", "expected_amount": 99_900,
@@ -77,7 +81,7 @@ async fn buyer_can_send_token_email_and_app_url() {
 }
 
 #[tokio::test]
-async fn only_shop_can_name_customer_and_account() {
+async fn only_service_token_can_set_customer_and_account() {
     for (account, expected) in [(Value::Null, "odd"), (json!("even"), "even")] {
         let fields = json!({ "payment_method": "pm_1", "customer": "cus_1", "account": account });
         let params = accepted_params(SERVICE_TOKEN, &fields).await;
@@ -101,7 +105,7 @@ async fn unexpected_total_is_refused() {
 }
 
 #[tokio::test]
-async fn invalid_field_is_named() {
+async fn error_names_the_invalid_field() {
     for (name, value) in [
         ("confirmation_token", json!("ctoken_1")),
         ("payment_method", Value::Null),
@@ -128,7 +132,7 @@ async fn invalid_field_is_named() {
 }
 
 #[tokio::test]
-async fn payment_method_is_not_accepted_as_a_token() {
+async fn payment_method_is_refused_as_confirmation_token() {
     for (response, params) in pay_and_purchase(SERVICE_TOKEN, &json!({ "confirmation_token": "pm_1" })).await
     {
         response.assert_invalid_request(&["send it as `payment_method`"]);

@@ -8,8 +8,8 @@ use crate::fixture::{
 
 #[tokio::test]
 async fn product_is_created_with_defaults() {
-    let shop = open_auth_gateway();
-    let response = shop.put_product("phone", json!({})).await;
+    let fixture = open_auth_gateway();
+    let response = fixture.put_product("phone", json!({})).await;
     let json = response.assert_status(201);
     assert_eq!(response.header("location"), Some("/v1/products/phone"));
     assert_eq!(response.header("etag"), Some("\"1\""));
@@ -25,17 +25,17 @@ async fn product_is_created_with_defaults() {
                            "version": json["current_stock"]["version"] },
     });
     assert_eq!(json, expected);
-    let read = shop.get("/v1/products/phone").await;
+    let read = fixture.get("/v1/products/phone").await;
     assert_eq!(read.assert_status(200), expected);
     assert_eq!(read.header("etag"), Some("\"1\""));
 }
 
 #[tokio::test]
 async fn repeated_put_changes_nothing() {
-    let shop = open_auth_gateway();
-    let first = shop.create_product("phone", json!({})).await;
-    shop.backend.advance_secs(5);
-    let repeated = shop.put_product("phone", json!({})).await;
+    let fixture = open_auth_gateway();
+    let first = fixture.create_product("phone", json!({})).await;
+    fixture.backend.advance_secs(5);
+    let repeated = fixture.put_product("phone", json!({})).await;
     assert_eq!(repeated.header("etag"), Some("\"1\""));
     assert_eq!(repeated.header("location"), None);
     assert_eq!(repeated.assert_status(200), first);
@@ -43,33 +43,33 @@ async fn repeated_put_changes_nothing() {
 
 #[tokio::test]
 async fn read_then_put_changes_nothing() {
-    let shop = open_auth_gateway();
+    let fixture = open_auth_gateway();
     let variants =
         [json!({}), json!({ "opens_at": "2026-01-01T00:00:00Z", "closes_at": "2099-01-01T00:00:00Z" })];
     for (id, fields) in ["phone", "pad"].into_iter().zip(variants) {
-        shop.create_product(id, fields).await;
-        shop.backend.advance_secs(5);
+        fixture.create_product(id, fields).await;
+        fixture.backend.advance_secs(5);
         let path = format!("/v1/products/{id}");
-        let mut read = shop.get(&path).await.assert_status(200);
+        let mut read = fixture.get(&path).await.assert_status(200);
         let body = read.as_object_mut().expect("JSON object");
         for read_only in ["id", "status", "current_stock", "stream_url", "revision", "created_at"] {
             body.remove(read_only).expect("read-only field is present");
         }
-        let put = shop.put(&path).token(ADMIN_TOKEN).json(&read).await;
+        let put = fixture.put(&path).token(ADMIN_TOKEN).json(&read).await;
         assert_eq!(put.header("etag"), Some("\"1\""), "{id}");
-        assert_eq!(put.assert_status(200), shop.get(&path).await.assert_status(200), "{id}");
+        assert_eq!(put.assert_status(200), fixture.get(&path).await.assert_status(200), "{id}");
     }
 }
 
 #[tokio::test]
 async fn put_updates_fields_except_initial_stock() {
-    let shop = open_auth_gateway().with_phone_product().await;
+    let fixture = open_auth_gateway().with_phone_product().await;
     let fields = json!({
         "name": "Phone 2", "price": { "amount": 5, "currency": "eur" }, "max_per_buyer": 3,
         "max_per_buyer_in_group": 4, "hold_seconds": 86_400, "opens_at": "2026-01-01T00:00:00Z",
         "closes_at": "2099-01-01T00:00:00.5Z", "payment": "none", "lanes": 1,
     });
-    let changed = shop.put_product("phone", fields.clone()).await;
+    let changed = fixture.put_product("phone", fields.clone()).await;
     assert_eq!(changed.header("etag"), Some("\"2\""));
     let json = changed.assert_status(200);
     for (name, value) in fields.as_object().expect("JSON object") {
@@ -80,21 +80,21 @@ async fn put_updates_fields_except_initial_stock() {
         };
         assert_eq!(json[name], expected, "{name}");
     }
-    let conflict = shop.put_product("phone", json!({ "stock": 11 })).await;
+    let conflict = fixture.put_product("phone", json!({ "stock": 11 })).await;
     conflict.assert_problem_detail(409, "conflict", &["`stock`", "phone was created with"]);
     assert_eq!(conflict.json()["current_status"], "open");
 }
 
 #[tokio::test]
 async fn products_are_paginated() {
-    let shop = open_auth_gateway();
+    let fixture = open_auth_gateway();
     for n in 0..5 {
-        shop.create_product(&format!("p-{n}"), json!({})).await;
+        fixture.create_product(&format!("p-{n}"), json!({})).await;
     }
     let mut path = "/v1/products?limit=2".to_owned();
     let mut ids = Vec::new();
     loop {
-        let page = shop.get(&path).await.assert_status(200);
+        let page = fixture.get(&path).await.assert_status(200);
         let data = page["data"].as_array().expect("JSON array").clone();
         ids.extend(data.iter().map(|product| product["id"].as_str().expect("valid id").to_owned()));
         let Value::String(cursor) = &page["next_cursor"] else {
@@ -105,34 +105,34 @@ async fn products_are_paginated() {
         path = format!("/v1/products?limit=2&after={cursor}");
     }
     assert_eq!(ids, ["p-0", "p-1", "p-2", "p-3", "p-4"]);
-    let all = shop.get("/v1/products").await.assert_status(200);
+    let all = fixture.get("/v1/products").await.assert_status(200);
     assert_eq!(all["data"][0]["current_stock"]["available"], 10);
 }
 
 #[tokio::test]
 async fn put_requires_admin_and_reads_require_token_in_service_mode() {
-    let shop = service_auth_gateway();
+    let fixture = service_auth_gateway();
     for (token, status, code) in
         [(VIEWER_TOKEN, 403, "forbidden"), (SERVICE_TOKEN, 403, "forbidden"), ("x", 401, "unauthenticated")]
     {
-        let response = shop.put("/v1/products/phone").token(token).json(&product_body(json!({}))).await;
+        let response = fixture.put("/v1/products/phone").token(token).json(&product_body(json!({}))).await;
         response.assert_problem(status, code);
     }
-    shop.create_product("phone", json!({})).await;
+    fixture.create_product("phone", json!({})).await;
     for path in ["/v1/products", "/v1/products/phone", "/v1/products/phone/stock"] {
-        shop.get(path).await.assert_problem(401, "unauthenticated");
-        shop.get(path).buyer("b-1").await.assert_problem(401, "unauthenticated");
+        fixture.get(path).await.assert_problem(401, "unauthenticated");
+        fixture.get(path).buyer("b-1").await.assert_problem(401, "unauthenticated");
         for token in [VIEWER_TOKEN, SERVICE_TOKEN, ADMIN_TOKEN] {
-            shop.get(path).token(token).await.assert_status(200);
+            fixture.get(path).token(token).await.assert_status(200);
         }
     }
-    shop.get("/v1/products/nothing").token(VIEWER_TOKEN).await.assert_problem(404, "not_found");
-    shop.get("/v1/products/nothing/stock").token(VIEWER_TOKEN).await.assert_problem(404, "not_found");
+    fixture.get("/v1/products/nothing").token(VIEWER_TOKEN).await.assert_problem(404, "not_found");
+    fixture.get("/v1/products/nothing/stock").token(VIEWER_TOKEN).await.assert_problem(404, "not_found");
 }
 
 #[tokio::test]
 async fn price_outside_provider_limits_is_rejected() {
-    let shop = open_auth_gateway();
+    let fixture = open_auth_gateway();
     let price = |amount: u64, currency: &str| json!({ "amount": amount, "currency": currency });
     for (price, limits, fragments) in [
         (price(0, "usd"), (1, None), ["`price.amount`", "from 50 to 99999999: "]),
@@ -146,13 +146,13 @@ async fn price_outside_provider_limits_is_rejected() {
     ] {
         let (per_buyer, per_group) = limits;
         let fields = json!({ "price": price, "payment": "provider", "max_per_buyer": per_buyer, "max_per_buyer_in_group": per_group });
-        shop.put_product("phone", fields.clone()).await.assert_invalid_request(&fragments);
+        fixture.put_product("phone", fields.clone()).await.assert_invalid_request(&fragments);
         let mut external = fields;
         external["payment"] = json!("external");
-        shop.put_product("cap", external).await;
+        fixture.put_product("cap", external).await;
     }
-    shop.get("/v1/products/phone").await.assert_problem(404, "not_found");
-    shop.get("/v1/products/cap").await.assert_status(200);
+    fixture.get("/v1/products/phone").await.assert_problem(404, "not_found");
+    fixture.get("/v1/products/cap").await.assert_status(200);
     for (price, limits) in [
         (price(50, "usd"), (1, None)),
         (price(99_999_999, "eur"), (1, None)),
@@ -163,34 +163,34 @@ async fn price_outside_provider_limits_is_rejected() {
     ] {
         let (per_buyer, per_group) = limits;
         let fields = json!({ "price": price, "payment": "provider", "max_per_buyer": per_buyer, "max_per_buyer_in_group": per_group });
-        let put = shop.put_product("phone", fields).await;
+        let put = fixture.put_product("phone", fields).await;
         assert!(matches!(put.status, 200 | 201), "{price} {limits:?}: {}", put.text());
     }
 }
 
 #[tokio::test]
-async fn checkout_settings_are_kept_unless_given() {
-    let shop = open_auth_gateway();
+async fn updates_keep_omitted_checkout_settings() {
+    let fixture = open_auth_gateway();
     let settings =
         |product: Value| [&product["buyer_can_edit"], &product["require_charges"]].map(Clone::clone);
     assert_eq!(
-        settings(shop.create_product("phone", json!({ "buyer_can_edit": true })).await),
+        settings(fixture.create_product("phone", json!({ "buyer_can_edit": true })).await),
         [true, false]
     );
-    let patched = shop.patch_product("phone", &json!({ "require_charges": true })).await;
+    let patched = fixture.patch_product("phone", &json!({ "require_charges": true })).await;
     assert_eq!(settings(patched.assert_status(200)), [true, true]);
     for fields in [json!({ "name": "Other" }), json!({ "sku": "P-1" })] {
-        assert_eq!(settings(shop.put_product("phone", fields).await.assert_status(200)), [true, true]);
+        assert_eq!(settings(fixture.put_product("phone", fields).await.assert_status(200)), [true, true]);
     }
-    let reset = shop.patch_product("phone", &json!({ "buyer_can_edit": null })).await;
+    let reset = fixture.patch_product("phone", &json!({ "buyer_can_edit": null })).await;
     assert_eq!(settings(reset.assert_status(200)), [false, true]);
 }
 
 #[tokio::test]
 async fn only_external_payment_allows_hold_of_two_weeks() {
-    let shop = open_auth_gateway();
-    let product = shop.create_product("phone", json!({ "hold_seconds": 1_209_600 })).await;
+    let fixture = open_auth_gateway();
+    let product = fixture.create_product("phone", json!({ "hold_seconds": 1_209_600 })).await;
     assert_eq!(product["hold_seconds"], 1_209_600);
-    let patched = shop.patch_product("phone", &json!({ "payment": "provider" })).await;
+    let patched = fixture.patch_product("phone", &json!({ "payment": "provider" })).await;
     patched.assert_invalid_request(&["`hold_seconds`", "86400"]);
 }

@@ -15,15 +15,15 @@ const STATUS_PATH: &str = "/v1/groups/phone/queue/status";
 const STREAM_PATH: &str = "/v1/groups/phone/queue/status/stream";
 
 /// Starts a queue for one phone, in which `ann` is admitted and `bob` waits.
-async fn queue_for_one_phone(shop: GatewayFixture) -> GatewayFixture {
-    shop.create_product("phone", json!({ "stock": 1 })).await;
+async fn queue_for_one_phone(fixture: GatewayFixture) -> GatewayFixture {
+    fixture.create_product("phone", json!({ "stock": 1 })).await;
     let settings = json!({ "mode": "queue", "max_active": 1, "admit_per_minute": 1, "message": "One each" });
-    shop.put("/v1/groups/phone/access").token(ADMIN_TOKEN).json(&settings).await.assert_status(200);
+    fixture.put("/v1/groups/phone/access").token(ADMIN_TOKEN).json(&settings).await.assert_status(200);
     for buyer in ["ann", "bob"] {
-        shop.post("/v1/groups/phone/queue").token(SERVICE_TOKEN).buyer(buyer).await.assert_status(200);
+        fixture.post("/v1/groups/phone/queue").token(SERVICE_TOKEN).buyer(buyer).await.assert_status(200);
     }
-    shop.backend.advance_secs(60);
-    shop
+    fixture.backend.advance_secs(60);
+    fixture
 }
 
 /// Lets the gateway's cached queue status expire. The tokio clock must be paused.
@@ -34,20 +34,20 @@ async fn expire_cache() {
 /// Sends `count` concurrent GET requests. Returns their status codes, and the numbers of queries that they
 /// caused on the local replica and on the leader.
 async fn get_concurrently(
-    shop: &GatewayFixture,
+    fixture: &GatewayFixture,
     count: usize,
     path: impl Fn(usize) -> String,
 ) -> (Vec<u16>, (usize, usize)) {
-    let before = shop.backend.local_and_leader_query_counts();
-    let responses = join_all((0..count).map(|index| shop.get(&path(index)).send())).await;
-    let after = shop.backend.local_and_leader_query_counts();
+    let before = fixture.backend.local_and_leader_query_counts();
+    let responses = join_all((0..count).map(|index| fixture.get(&path(index)).send())).await;
+    let after = fixture.backend.local_and_leader_query_counts();
     (responses.iter().map(|response| response.status).collect(), (after.0 - before.0, after.1 - before.1))
 }
 
 #[tokio::test]
 async fn status_needs_no_credentials_and_is_cacheable() {
-    let shop = queue_for_one_phone(service_auth_gateway()).await;
-    let response = shop.get(STATUS_PATH).await;
+    let fixture = queue_for_one_phone(service_auth_gateway()).await;
+    let response = fixture.get(STATUS_PATH).await;
     let mut status = response.assert_status(200);
     let wait = status["estimated_wait_seconds"].take();
     assert!(wait.as_u64() >= Some(120), "two admissions at one a minute: {wait}");
@@ -57,11 +57,11 @@ async fn status_needs_no_credentials_and_is_cacheable() {
     });
     assert_eq!(status, expected);
     assert_eq!(response.header("cache-control"), Some("public, max-age=1"));
-    assert_eq!(shop.get(STATUS_PATH).token(SERVICE_TOKEN).buyer("bob").await.text(), response.text());
+    assert_eq!(fixture.get(STATUS_PATH).token(SERVICE_TOKEN).buyer("bob").await.text(), response.text());
 }
 
 #[tokio::test]
-async fn status_of_a_group_without_a_queue_has_nulls() {
+async fn status_of_a_product_group_without_a_queue_has_null_fields() {
     let status = open_auth_gateway().with_phone_product().await.get(STATUS_PATH).await.assert_status(200);
     assert_eq!(
         [&status["mode"], &status["state"], &status["waiting"]],
@@ -71,24 +71,24 @@ async fn status_of_a_group_without_a_queue_has_nulls() {
 
 #[tokio::test(start_paused = true)]
 async fn concurrent_requests_share_one_read() {
-    let shop = queue_for_one_phone(open_auth_gateway()).await;
+    let fixture = queue_for_one_phone(open_auth_gateway()).await;
     let status = |_| STATUS_PATH.to_owned();
-    assert_eq!(get_concurrently(&shop, 100, status).await, (vec![200; 100], (1, 0)));
-    assert_eq!(get_concurrently(&shop, 100, status).await, (vec![200; 100], (0, 0)));
-    shop.post("/v1/groups/phone/queue").buyer("cyd").await.assert_status(200);
+    assert_eq!(get_concurrently(&fixture, 100, status).await, (vec![200; 100], (1, 0)));
+    assert_eq!(get_concurrently(&fixture, 100, status).await, (vec![200; 100], (0, 0)));
+    fixture.post("/v1/groups/phone/queue").buyer("cyd").await.assert_status(200);
     expire_cache().await;
-    assert_eq!(get_concurrently(&shop, 100, status).await, (vec![200; 100], (1, 0)));
-    assert_eq!(shop.get(STATUS_PATH).await.assert_status(200)["waiting"], 2);
+    assert_eq!(get_concurrently(&fixture, 100, status).await, (vec![200; 100], (1, 0)));
+    assert_eq!(fixture.get(STATUS_PATH).await.assert_status(200)["waiting"], 2);
 
     for replica in [ReplicaState::Behind, ReplicaState::Unavailable] {
-        shop.backend.set_replica_state(replica);
+        fixture.backend.set_replica_state(replica);
         expire_cache().await;
-        assert_eq!(get_concurrently(&shop, 100, status).await, (vec![200; 100], (1, 1)));
+        assert_eq!(get_concurrently(&fixture, 100, status).await, (vec![200; 100], (1, 1)));
     }
-    shop.backend.inject_fault(Fault::Error(SubmitError::Unavailable));
+    fixture.backend.inject_fault(Fault::Error(SubmitError::Unavailable));
     tokio::time::advance(Duration::from_secs(2)).await;
     assert_eq!(
-        get_concurrently(&shop, 100, status).await,
+        get_concurrently(&fixture, 100, status).await,
         (vec![503; 100], (1, 1)),
         "a failed read is shared too"
     );
@@ -96,61 +96,62 @@ async fn concurrent_requests_share_one_read() {
 
 #[tokio::test(start_paused = true)]
 async fn slow_or_abandoned_read_delays_no_other_request() {
-    let shop = queue_for_one_phone(open_auth_gateway()).await;
-    let first = shop.get(STATUS_PATH).await.assert_status(200);
-    shop.post("/v1/groups/phone/queue").buyer("cyd").await.assert_status(200);
-    shop.backend.set_replica_state(ReplicaState::Unavailable);
-    shop.backend.inject_fault(Fault::Hang);
+    let fixture = queue_for_one_phone(open_auth_gateway()).await;
+    let first = fixture.get(STATUS_PATH).await.assert_status(200);
+    fixture.post("/v1/groups/phone/queue").buyer("cyd").await.assert_status(200);
+    fixture.backend.set_replica_state(ReplicaState::Unavailable);
+    fixture.backend.inject_fault(Fault::Hang);
     expire_cache().await;
-    let mut slow = Box::pin(shop.get(STATUS_PATH).send());
+    let mut slow = Box::pin(fixture.get(STATUS_PATH).send());
     assert!(tokio::time::timeout(Duration::from_millis(10), &mut slow).await.is_err());
-    assert_eq!(shop.get(STATUS_PATH).await.assert_status(200), first);
+    assert_eq!(fixture.get(STATUS_PATH).await.assert_status(200), first);
     drop(slow);
-    assert_eq!(shop.get(STATUS_PATH).await.assert_status(200)["waiting"], 2);
+    assert_eq!(fixture.get(STATUS_PATH).await.assert_status(200)["waiting"], 2);
 }
 
 #[tokio::test(start_paused = true)]
 async fn requests_do_not_queue_behind_a_stuck_read() {
-    let shop = queue_for_one_phone(open_auth_gateway()).await;
-    shop.backend.set_replica_state(ReplicaState::Unavailable);
-    shop.backend.inject_fault(Fault::Hang);
-    let mut stuck = Box::pin(shop.get(STATUS_PATH).send());
+    let fixture = queue_for_one_phone(open_auth_gateway()).await;
+    fixture.backend.set_replica_state(ReplicaState::Unavailable);
+    fixture.backend.inject_fault(Fault::Hang);
+    let mut stuck = Box::pin(fixture.get(STATUS_PATH).send());
     assert!(tokio::time::timeout(Duration::from_millis(10), &mut stuck).await.is_err());
     for wait_ms in [500, 1] {
         let response =
-            tokio::time::timeout(Duration::from_millis(wait_ms), shop.get(STATUS_PATH).send()).await;
+            tokio::time::timeout(Duration::from_millis(wait_ms), fixture.get(STATUS_PATH).send()).await;
         response.expect("a prompt response").assert_problem(503, "unavailable");
     }
 }
 
 #[tokio::test]
-async fn unknown_groups_rarely_reach_the_leader() {
-    let shop = open_auth_gateway().with_phone_product().await;
+async fn requests_for_unknown_product_groups_rarely_query_the_leader() {
+    let fixture = open_auth_gateway().with_phone_product().await;
     for route in ["queue/status", "queue/status/stream", "draw", "draw/proof"] {
         let (statuses, (local, leader)) =
-            get_concurrently(&shop, 300, |index| format!("/v1/groups/g{index}/{route}")).await;
+            get_concurrently(&fixture, 300, |index| format!("/v1/groups/g{index}/{route}")).await;
         assert_eq!((statuses, local), (vec![404; 300], 0));
         assert!(leader < 150, "{route}: {leader} queries");
     }
-    let (statuses, (_, leader)) = get_concurrently(&shop, 300, |_| "/v1/groups/phone/draw".to_owned()).await;
+    let (statuses, (_, leader)) =
+        get_concurrently(&fixture, 300, |_| "/v1/groups/phone/draw".to_owned()).await;
     assert!(statuses == [404; 300] && leader < 150, "{leader} queries");
-    shop.get(STATUS_PATH).await.assert_status(200);
+    fixture.get(STATUS_PATH).await.assert_status(200);
 }
 
 #[tokio::test]
 async fn stream_announces_a_sell_out_to_every_subscriber() {
-    let shop = queue_for_one_phone(service_auth_gateway()).await;
-    let server = TestServer::start(&shop).await;
+    let fixture = queue_for_one_phone(service_auth_gateway()).await;
+    let server = TestServer::start(&fixture).await;
     let mut streams = join_all([(); 3].map(|()| SseClient::open(server.address, STREAM_PATH, ""))).await;
     for stream in &mut streams {
         let first = stream.next().await.expect("the first event");
         assert_eq!(
             (first.name.as_str(), first.data),
-            ("queue", shop.get(STATUS_PATH).await.assert_status(200))
+            ("queue", fixture.get(STATUS_PATH).await.assert_status(200))
         );
     }
-    shop.assert_metric("flashsale_streams_open{stream=\"queue\"} 3").await;
-    shop.buy("phone", "ann").await;
+    fixture.assert_metric("flashsale_streams_open{stream=\"queue\"} 3").await;
+    fixture.buy("phone", "ann").await;
     for stream in &mut streams {
         let events = stream.read_until(|status| status["state"] == "sold_out").await;
         assert!(events.windows(2).all(|pair| pair[0] != pair[1]), "an event is a change: {events:?}");

@@ -15,11 +15,11 @@ pub(crate) const HEALTHZ_REQUEST: &str = "GET /healthz HTTP/1.1\r\nHost: shop\r\
 
 /// Starts a server that has the product `phone` and requires no credentials from buyers.
 pub(crate) async fn start_server(connection_config: ConnectionConfig) -> (GatewayFixture, TestServer) {
-    let shop = GatewayFixture::new(Config { connection_config, ..test_config(BuyerAuth::Open) })
+    let fixture = GatewayFixture::new(Config { connection_config, ..test_config(BuyerAuth::Open) })
         .with_phone_product()
         .await;
-    let server = TestServer::start(&shop).await;
-    (shop, server)
+    let server = TestServer::start(&fixture).await;
+    (fixture, server)
 }
 
 /// Like [`start_server`], with the default connection settings.
@@ -29,7 +29,7 @@ pub(crate) async fn start_default_server() -> (GatewayFixture, TestServer) {
 
 pub(crate) struct TestServer {
     pub(crate) address: SocketAddr,
-    stop: oneshot::Sender<()>,
+    stop_sender: oneshot::Sender<()>,
     task: JoinHandle<DrainReport>,
 }
 
@@ -38,23 +38,23 @@ impl TestServer {
     /// needed because a closed connection briefly still counts towards the server's limits.
     pub(crate) async fn first_status_other_than(&self, refusal_status: u16) -> u16 {
         loop {
-            let mut next = self.connect().await;
-            next.try_send(HEALTHZ_REQUEST).await;
-            let (status, _) = next.expect_response().await;
+            let mut connection = self.connect().await;
+            connection.try_send(HEALTHZ_REQUEST).await;
+            let (status, _) = connection.expect_response().await;
             if status != refusal_status {
                 return status;
             }
         }
     }
 
-    pub(crate) async fn start(shop: &GatewayFixture) -> TestServer {
+    pub(crate) async fn start(fixture: &GatewayFixture) -> TestServer {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("free port is available");
         let address = listener.local_addr().expect("valid address");
-        let (stop, stopped) = oneshot::channel();
-        let task = tokio::spawn(serve(listener, shop.app.clone(), async {
+        let (stop_sender, stopped) = oneshot::channel();
+        let task = tokio::spawn(serve(listener, fixture.app.clone(), async {
             stopped.await.expect("the test calls `stop`");
         }));
-        TestServer { address, stop, task }
+        TestServer { address, stop_sender, task }
     }
 
     pub(crate) async fn connect(&self) -> RawConnection {
@@ -63,7 +63,7 @@ impl TestServer {
 
     /// Sends the shutdown signal immediately. The returned future waits for the graceful shutdown to finish.
     pub(crate) fn stop(self) -> impl Future<Output = DrainReport> {
-        self.stop.send(()).expect("the server is running");
+        self.stop_sender.send(()).expect("the server is running");
         async {
             let report = tokio::time::timeout(TEST_TIMEOUT, self.task).await.expect("the server stops");
             report.expect("the server does not panic")

@@ -4,15 +4,15 @@ use serde_json::json;
 
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway};
 
-async fn shop_with_order() -> (GatewayFixture, String) {
+async fn gateway_with_order() -> (GatewayFixture, String) {
     let shop = open_auth_gateway().with_phone_product().await;
     let order = shop.buy("phone", "b-1").await;
     (shop, order)
 }
 
 #[tokio::test]
-async fn partial_then_full_refund() {
-    let (shop, order) = shop_with_order().await;
+async fn order_can_be_refunded_in_two_parts() {
+    let (shop, order) = gateway_with_order().await;
     let path = format!("/v1/orders/{order}/refunds");
     let partial =
         shop.post(&path).token(ADMIN_TOKEN).idempotency_key("k-1").json(&json!({ "amount": 900 })).await;
@@ -40,7 +40,7 @@ async fn partial_then_full_refund() {
 
 #[tokio::test]
 async fn retried_refund_returns_the_original_response() {
-    let (shop, order) = shop_with_order().await;
+    let (shop, order) = gateway_with_order().await;
     let path = format!("/v1/orders/{order}/refunds");
     let send = || shop.post(&path).token(ADMIN_TOKEN).idempotency_key("k").json(&json!({ "amount": 900 }));
     let (first, retry) = (send().await, send().await);
@@ -52,7 +52,7 @@ async fn retried_refund_returns_the_original_response() {
 
 #[tokio::test]
 async fn refund_cannot_exceed_amount_paid() {
-    let (shop, order) = shop_with_order().await;
+    let (shop, order) = gateway_with_order().await;
     let path = format!("/v1/orders/{order}/refunds");
     let excess =
         shop.post(&path).token(ADMIN_TOKEN).idempotency_key("k").json(&json!({ "amount": 99_901 })).await;
@@ -67,7 +67,7 @@ async fn refund_cannot_exceed_amount_paid() {
 
 #[tokio::test]
 async fn admins_create_refunds_and_viewers_read_them() {
-    let (shop, order) = shop_with_order().await;
+    let (shop, order) = gateway_with_order().await;
     let path = format!("/v1/orders/{order}/refunds");
     let refused = shop.post(&path).token(SERVICE_TOKEN).idempotency_key("k").json(&json!({})).await;
     refused.assert_problem(403, "forbidden");

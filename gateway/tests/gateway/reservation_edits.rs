@@ -10,28 +10,29 @@ use crate::fixture::{GatewayFixture, SERVICE_TOKEN, open_auth_gateway};
 
 /// A gateway on which buyer `b-1` has reserved one unit, priced at 99,900 cents.
 struct HoldFixture {
-    shop: GatewayFixture,
-    id: String,
+    gateway: GatewayFixture,
+    reservation_id: String,
 }
 
 impl HoldFixture {
     async fn new(product_fields: Value) -> HoldFixture {
-        let shop = open_auth_gateway();
-        shop.create_product("phone", product_fields).await;
-        HoldFixture { id: shop.reserve("phone", "b-1").await, shop }
+        let gateway = open_auth_gateway();
+        gateway.create_product("phone", product_fields).await;
+        HoldFixture { reservation_id: gateway.reserve("phone", "b-1").await, gateway }
     }
 
     fn edit_as_shop(&self, fields: Value) -> TestRequest {
-        self.shop.patch_reservation(&self.id, &fields).token(SERVICE_TOKEN)
+        self.gateway.patch_reservation(&self.reservation_id, &fields).token(SERVICE_TOKEN)
     }
 
     fn edit_as_buyer(&self, fields: Value) -> TestRequest {
-        self.shop.patch_reservation(&self.id, &fields).buyer("b-1")
+        self.gateway.patch_reservation(&self.reservation_id, &fields).buyer("b-1")
     }
 
     /// Returns the reservation without its `stream_url`, which depends on the time.
     async fn get_reservation(&self) -> Value {
-        let response = self.shop.get(&format!("/v1/reservations/{}", self.id)).buyer("b-1").await;
+        let response =
+            self.gateway.get(&format!("/v1/reservations/{}", self.reservation_id)).buyer("b-1").await;
         let mut reservation = response.assert_status(200);
         reservation["stream_url"].take();
         reservation
@@ -39,7 +40,7 @@ impl HoldFixture {
 
     /// Returns the time `seconds` from now, in the API's format.
     fn timestamp_after_secs(&self, seconds: i64) -> String {
-        let now_ms = i64::try_from(self.shop.backend.now().0).expect("the time fits in i64");
+        let now_ms = i64::try_from(self.gateway.backend.now().0).expect("the time fits in i64");
         format!("{:.3}", jiff::Timestamp::from_millisecond(now_ms + seconds * 1_000).expect("valid time"))
     }
 }
@@ -49,7 +50,7 @@ fn single_charge_patch(kind: &str, amount: i64) -> Value {
 }
 
 #[tokio::test]
-async fn total_includes_charges_and_reaches_order() {
+async fn total_includes_charges_and_is_copied_to_the_order() {
     let hold = HoldFixture::new(json!({ "max_per_buyer": 2 })).await;
     let charges = json!([
         { "type": "shipping", "amount": 495 }, { "type": "tax", "amount": 100 }, { "type": "fee", "amount": 0 },
@@ -57,10 +58,14 @@ async fn total_includes_charges_and_reaches_order() {
     ]);
     let edited = hold.edit_as_shop(json!({ "quantity": 2, "charges": charges })).await.assert_status(200);
     assert_eq!((&edited["amount"], &edited["charges"]), (&json!(200_000), &charges));
-    assert_eq!(hold.shop.stock_counts("phone").await, [10, 8, 2, 0]);
-    hold.shop.confirm_payment(&hold.id, 199_800, "usd").await.assert_invalid_request(&["`amount`", "200000"]);
-    let order = hold.shop.confirm_payment(&hold.id, 200_000, "usd").await.string_field("order_id");
-    let order = hold.shop.get_order(&order).await;
+    assert_eq!(hold.gateway.stock_counts("phone").await, [10, 8, 2, 0]);
+    hold.gateway
+        .confirm_payment(&hold.reservation_id, 199_800, "usd")
+        .await
+        .assert_invalid_request(&["`amount`", "200000"]);
+    let order =
+        hold.gateway.confirm_payment(&hold.reservation_id, 200_000, "usd").await.string_field("order_id");
+    let order = hold.gateway.get_order(&order).await;
     assert_eq!((&order["amount"], &order["charges"]), (&json!(200_000), &charges));
     let refused = hold.edit_as_shop(json!({ "quantity": 1 })).await;
     assert_eq!(refused.assert_problem(409, "conflict")["current_status"], "paid");
@@ -96,9 +101,9 @@ async fn shop_can_change_expiry_up_to_the_maximum_hold_duration() {
     }
     let edited = hold.edit_as_shop(json!({ "expires_at": expires_at })).await;
     assert_eq!(edited.assert_status(200)["expires_at"], expires_at);
-    hold.shop.backend.advance_secs(3_599);
+    hold.gateway.backend.advance_secs(3_599);
     assert_eq!(hold.get_reservation().await["status"], "held");
-    hold.shop.backend.advance_secs(1);
+    hold.gateway.backend.advance_secs(1);
     hold.edit_as_shop(json!({ "quantity": 1 })).await.assert_problem(410, "reservation_expired");
 }
 
@@ -107,7 +112,7 @@ async fn buyer_can_edit_only_if_product_allows_it_and_charges_are_unset() {
     let hold = HoldFixture::new(json!({ "max_per_buyer": 3 })).await;
     let resize = json!({ "quantity": 2 });
     hold.edit_as_buyer(resize.clone()).await.assert_problem_detail(403, "forbidden", &["`buyer_can_edit`"]);
-    hold.shop.patch_product("phone", &json!({ "buyer_can_edit": true })).await.assert_status(200);
+    hold.gateway.patch_product("phone", &json!({ "buyer_can_edit": true })).await.assert_status(200);
     for fields in [
         single_charge_patch("discount", -1),
         json!({ "charges": null }),
@@ -115,7 +120,11 @@ async fn buyer_can_edit_only_if_product_allows_it_and_charges_are_unset() {
     ] {
         hold.edit_as_buyer(fields).await.assert_problem(403, "forbidden");
     }
-    hold.shop.patch_reservation(&hold.id, &resize).buyer("b-2").await.assert_problem(404, "not_found");
+    hold.gateway
+        .patch_reservation(&hold.reservation_id, &resize)
+        .buyer("b-2")
+        .await
+        .assert_problem(404, "not_found");
     hold.edit_as_shop(resize.clone()).buyer("b-2").await.assert_problem(404, "not_found");
 
     hold.edit_as_shop(single_charge_patch("shipping", 100)).buyer("b-1").await.assert_status(200);
@@ -128,13 +137,13 @@ async fn buyer_can_edit_only_if_product_allows_it_and_charges_are_unset() {
 }
 
 #[tokio::test]
-async fn refused_increase_keeps_hold() {
+async fn refused_quantity_increase_leaves_reservation_unchanged() {
     let hold = HoldFixture::new(json!({ "max_per_buyer": 11 })).await;
     let before = hold.get_reservation().await;
     let resize = |quantity: u32| hold.edit_as_shop(json!({ "quantity": quantity, "metadata": { "a": "1" } }));
     resize(12).await.assert_problem(403, "limit_reached");
     assert_eq!(resize(11).await.assert_problem(409, "sold_out")["available"], 9);
-    hold.shop.admin_post("/v1/products/phone/pause", "k").await.assert_status(200);
+    hold.gateway.admin_post("/v1/products/phone/pause", "k").await.assert_status(200);
     resize(2).await.assert_problem(403, "sale_paused");
     assert_eq!(hold.get_reservation().await, before);
 }
@@ -173,7 +182,7 @@ async fn retry_with_key_does_not_undo_later_edit() {
     let retry = resize(2).idempotency_key("k").await;
     assert_eq!((&retry.json()["quantity"], retry.header("idempotent-replayed")), (&json!(2), Some("true")));
     assert_eq!(
-        hold.shop.reservation_request("phone", "b-1", "of-b-1", 1).await.assert_status(201)["quantity"],
+        hold.gateway.reservation_request("phone", "b-1", "of-b-1", 1).await.assert_status(201)["quantity"],
         1
     );
     assert_eq!(hold.get_reservation().await["quantity"], 3);

@@ -74,11 +74,11 @@ async fn only_nodes_with_the_token_and_cluster_name_accept_a_cookie() {
 #[tokio::test]
 async fn altered_and_expired_cookies_are_rejected() {
     let node = GatewayFixture::new(cluster_config("shop"));
-    let (admin, viewer) = (
+    let (admin_cookie, viewer_cookie) = (
         cookie_of(&sign_in(&node.app, ADMIN_TOKEN).await),
         cookie_of(&sign_in(&node.app, VIEWER_TOKEN).await),
     );
-    let (name, value) = admin.split_once('=').expect("a name and a value");
+    let (name, value) = admin_cookie.split_once('=').expect("a name and a value");
     let (expiry, mac) = value.split_once('.').expect("an expiry and a MAC");
     let expiry: u128 = expiry.parse().expect("milliseconds");
     assert_eq!((expiry - now_ms()).div_ceil(3_600_000), 12);
@@ -97,7 +97,7 @@ async fn altered_and_expired_cookies_are_rejected() {
         format!("{}.{mac}", expiry + 1),
         format!("{expiry}.{}", &mac[..63]),
         format!("{expiry}."),
-        viewer.split_once('=').expect("a name and a value").1.to_owned(),
+        viewer_cookie.split_once('=').expect("a name and a value").1.to_owned(),
         ADMIN_TOKEN.to_owned(),
         String::new(),
     ] {
@@ -140,7 +140,7 @@ async fn only_same_origin_scripts_can_use_a_session() {
 async fn a_session_has_the_permissions_and_limits_of_its_role() {
     let limits = LimiterConfig { per_ip: "1/h burst 1".parse().ok(), ..LimiterConfig::default() };
     let node = GatewayFixture::new(Config { limits, ..cluster_config("shop") }).with_phone_product().await;
-    let (admin, viewer) = (
+    let (admin_cookie, viewer_cookie) = (
         cookie_of(&sign_in(&node.app, ADMIN_TOKEN).await),
         cookie_of(&sign_in(&node.app, VIEWER_TOKEN).await),
     );
@@ -148,11 +148,11 @@ async fn a_session_has_the_permissions_and_limits_of_its_role() {
         with_session(node.post("/v1/products/phone/pause").idempotency_key("k"), cookie)
             .client_ip("203.0.113.1")
     };
-    pause(&viewer).await.assert_problem_detail(403, "forbidden", &["admin"]);
-    pause(&viewer).await.assert_problem(429, "rate_limited");
-    assert_eq!(pause(&admin).await.assert_status(200)["status"], "paused");
-    assert_eq!(viewer_request_status(&node, &viewer).await, 200);
-    with_session(node.reservation_request("phone", "b-1", "k", 1), &viewer)
+    pause(&viewer_cookie).await.assert_problem_detail(403, "forbidden", &["admin"]);
+    pause(&viewer_cookie).await.assert_problem(429, "rate_limited");
+    assert_eq!(pause(&admin_cookie).await.assert_status(200)["status"], "paused");
+    assert_eq!(viewer_request_status(&node, &viewer_cookie).await, 200);
+    with_session(node.reservation_request("phone", "b-1", "k", 1), &viewer_cookie)
         .await
         .assert_problem(403, "forbidden");
 }
@@ -176,7 +176,7 @@ async fn the_public_listener_ignores_sessions_if_there_is_an_admin_listener() {
 }
 
 #[tokio::test]
-async fn cookies_are_protected_replaced_and_deleted() {
+async fn cookie_has_security_attributes_and_is_deleted_on_sign_in_or_out() {
     let node = GatewayFixture::new(cluster_config("shop"));
     let attributes = "; Max-Age=43200; Path=/v1; HttpOnly; SameSite=Strict";
     for (name, value, secure) in [
@@ -192,11 +192,11 @@ async fn cookies_are_protected_replaced_and_deleted() {
         assert_eq!(response.header("cache-control"), Some("no-store"));
     }
 
-    let admin = cookie_of(&sign_in(&node.app, ADMIN_TOKEN).await);
-    let deletion = format!("{}=; Max-Age=0; Path=/v1;", admin.split('=').next().unwrap_or_default());
+    let admin_cookie = cookie_of(&sign_in(&node.app, ADMIN_TOKEN).await);
+    let deletion = format!("{}=; Max-Age=0; Path=/v1;", admin_cookie.split('=').next().unwrap_or_default());
     for (response, status, cookie_count) in [
-        (sign_in(&node.app, VIEWER_TOKEN).header("Cookie", &admin).await, 200, 2),
-        (with_session(node.delete("/v1/session"), &admin).await, 204, 1),
+        (sign_in(&node.app, VIEWER_TOKEN).header("Cookie", &admin_cookie).await, 200, 2),
+        (with_session(node.delete("/v1/session"), &admin_cookie).await, 204, 1),
     ] {
         assert_eq!(
             (response.status, response.headers.get_all("set-cookie").iter().count()),

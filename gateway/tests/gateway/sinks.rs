@@ -8,14 +8,14 @@ use crate::backend::Fault;
 use crate::client::TestRequest;
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway};
 
-fn replay_request(shop: &GatewayFixture, name: &str, from: &str) -> TestRequest {
-    shop.post(&format!("/v1/sinks/{name}/replay")).json(&json!({ "from": from }))
+fn replay_request(gateway: &GatewayFixture, name: &str, from: &str) -> TestRequest {
+    gateway.post(&format!("/v1/sinks/{name}/replay")).json(&json!({ "from": from }))
 }
 
 #[tokio::test]
 async fn viewer_reads_sink_status() {
-    let shop = open_auth_gateway();
-    shop.get("/v1/sinks").buyer("alice").await.assert_problem(401, "unauthenticated");
+    let gateway = open_auth_gateway();
+    gateway.get("/v1/sinks").buyer("alice").await.assert_problem(401, "unauthenticated");
     let expected = json!({"sinks": [{
         "name": "reports", "type": "postgres", "lag_events": 7, "lag_seconds": 1.5, "missed_events": 0,
         "shards": [{
@@ -23,48 +23,49 @@ async fn viewer_reads_sink_status() {
             "error": "connection refused",
         }],
     }]});
-    assert_eq!(shop.get("/v1/sinks").token(VIEWER_TOKEN).await.assert_status(200), expected);
+    assert_eq!(gateway.get("/v1/sinks").token(VIEWER_TOKEN).await.assert_status(200), expected);
 }
 
 #[tokio::test]
-async fn admin_replays_from_a_position() {
-    let shop = open_auth_gateway();
+async fn admin_replays_events_from_oldest_now_or_a_given_time() {
+    let gateway = open_auth_gateway();
     for (from, expected) in [
         ("oldest", ReplayFrom::Oldest),
         ("now", ReplayFrom::Now),
         ("1970-01-01T01:00:02+01:00", ReplayFrom::Time(UnixMillis(2_000))),
     ] {
-        let body = replay_request(&shop, "reports", from).token(ADMIN_TOKEN).await.assert_status(202);
+        let body = replay_request(&gateway, "reports", from).token(ADMIN_TOKEN).await.assert_status(202);
         assert_eq!(body, json!({ "name": "reports", "events": 47 }));
-        assert_eq!(shop.backend.last_replay(), Some(expected));
+        assert_eq!(gateway.backend.last_replay(), Some(expected));
     }
 }
 
 #[tokio::test]
 async fn refused_replay_names_the_cause() {
-    let shop = open_auth_gateway();
-    replay_request(&shop, "reports", "now").token(SERVICE_TOKEN).await.assert_problem(403, "forbidden");
-    replay_request(&shop, "report", "now").token(ADMIN_TOKEN).await.assert_problem_detail(
+    let gateway = open_auth_gateway();
+    replay_request(&gateway, "reports", "now").token(SERVICE_TOKEN).await.assert_problem(403, "forbidden");
+    replay_request(&gateway, "report", "now").token(ADMIN_TOKEN).await.assert_problem_detail(
         404,
         "not_found",
         &["no webhook or sink"],
     );
     for from in ["", "2h", "2020-01-01T00:00:00", "2999-01-01T00:00:00Z"] {
-        replay_request(&shop, "reports", from)
+        replay_request(&gateway, "reports", from)
             .token(ADMIN_TOKEN)
             .await
             .assert_invalid_request(&["`from`", "in the past"]);
     }
-    shop.post("/v1/sinks/reports/replay")
+    gateway
+        .post("/v1/sinks/reports/replay")
         .token(ADMIN_TOKEN)
         .json(&json!({}))
         .await
         .assert_invalid_request(&["`from`"]);
-    shop.backend.inject_fault(Fault::Error(SubmitError::Unavailable));
-    replay_request(&shop, "reports", "now").token(ADMIN_TOKEN).await.assert_problem_detail(
+    gateway.backend.inject_fault(Fault::Error(SubmitError::Unavailable));
+    replay_request(&gateway, "reports", "now").token(ADMIN_TOKEN).await.assert_problem_detail(
         503,
         "unavailable",
         &["repeat"],
     );
-    assert_eq!(shop.backend.last_replay(), None);
+    assert_eq!(gateway.backend.last_replay(), None);
 }

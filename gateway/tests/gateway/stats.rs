@@ -6,14 +6,14 @@ use serde_json::json;
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, open_auth_gateway, test_config};
 
 #[tokio::test]
-async fn viewer_reads_all_products_or_one_group() {
-    let shop = open_auth_gateway().with_phone_product().await;
-    shop.create_product("shoe.42", json!({})).await;
+async fn viewer_reads_stats_of_all_products_or_one_group() {
+    let fixture = open_auth_gateway().with_phone_product().await;
+    fixture.create_product("shoe.42", json!({})).await;
     let queue = json!({ "mode": "queue", "max_active": 1, "paused": true });
-    shop.put("/v1/groups/shoe/access").token(ADMIN_TOKEN).json(&queue).await.assert_status(200);
-    shop.post("/v1/groups/shoe/queue").buyer("ann").await.assert_status(200);
+    fixture.put("/v1/groups/shoe/access").token(ADMIN_TOKEN).json(&queue).await.assert_status(200);
+    fixture.post("/v1/groups/shoe/queue").buyer("ann").await.assert_status(200);
 
-    let all = shop.get("/v1/stats").token(VIEWER_TOKEN).await.assert_status(200);
+    let all = fixture.get("/v1/stats").token(VIEWER_TOKEN).await.assert_status(200);
     let node = json!({
         "id": 1, "started_at": "1970-01-01T00:00:01.000Z", "attempts": { "granted": 2 }, "latency_buckets": [2, 0],
     });
@@ -22,27 +22,28 @@ async fn viewer_reads_all_products_or_one_group() {
     let bounds = all["latency_bounds_ms"].as_array().expect("an array");
     assert_eq!((bounds.len(), &bounds[0], &bounds[15]), (16, &json!(0.1), &json!(10_000.0)));
     assert_eq!((&all["sale"]["products"], &all["sale"]["queue"]["waiting"]), (&json!(2), &json!(1)));
-    let phone = shop.get("/v1/stats?group=phone").token(VIEWER_TOKEN).await.assert_status(200);
+    let phone = fixture.get("/v1/stats?group=phone").token(VIEWER_TOKEN).await.assert_status(200);
     assert_eq!((&phone["sale"]["products"], &phone["sale"]["queue"]), (&json!(1), &json!(null)));
 
-    shop.get("/v1/stats").buyer("ann").await.assert_problem(401, "unauthenticated");
-    shop.get("/v1/stats?group=hat").token(VIEWER_TOKEN).await.assert_problem_detail(
+    fixture.get("/v1/stats").buyer("ann").await.assert_problem(401, "unauthenticated");
+    fixture.get("/v1/stats?group=hat").token(VIEWER_TOKEN).await.assert_problem_detail(
         404,
         "not_found",
         &["no products"],
     );
-    shop.get("/v1/stats?group=shoe.42").token(VIEWER_TOKEN).await.assert_invalid_request(&["`group`"]);
+    fixture.get("/v1/stats?group=shoe.42").token(VIEWER_TOKEN).await.assert_invalid_request(&["`group`"]);
 }
 
 #[tokio::test]
 async fn counters_cover_reservations_purchases_and_early_refusals() {
     let limits = LimiterConfig { per_ip: "1/h burst 1".parse().ok(), ..LimiterConfig::default() };
-    let shop = GatewayFixture::new(Config { limits, ..test_config(BuyerAuth::Open) });
-    shop.create_product("pass", json!({ "stock": 2, "payment": "none" })).await;
-    shop.reservation_request("pass", "ann", "a", 1).await.assert_status(201);
-    shop.reservation_request("pass", "ann", "a", 1).await.assert_status(201);
+    let fixture = GatewayFixture::new(Config { limits, ..test_config(BuyerAuth::Open) });
+    fixture.create_product("pass", json!({ "stock": 2, "payment": "none" })).await;
+    fixture.reservation_request("pass", "ann", "a", 1).await.assert_status(201);
+    fixture.reservation_request("pass", "ann", "a", 1).await.assert_status(201);
     let purchase = |buyer| {
-        shop.post("/v1/products/pass/purchases")
+        fixture
+            .post("/v1/products/pass/purchases")
             .buyer(buyer)
             .idempotency_key("b")
             .json(&json!({ "quantity": 1 }))
@@ -51,7 +52,7 @@ async fn counters_cover_reservations_purchases_and_early_refusals() {
     purchase("cat").client_ip("203.0.113.7").await.assert_problem(409, "sold_out");
     purchase("dan").client_ip("203.0.113.7").await.assert_problem(429, "rate_limited");
 
-    let counts = shop.gateway.attempt_counters().read();
+    let counts = fixture.gateway.attempt_counters().read();
     let expected = json!({ "granted": 2, "replayed": 1, "sold_out": 1, "limited_before_routing": 1 });
     assert_eq!(json!(counts.outcomes), expected);
     assert_eq!((counts.latency_buckets.len(), counts.latency_buckets.iter().sum()), (17, 4_u64));

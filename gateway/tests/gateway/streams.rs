@@ -19,10 +19,10 @@ use crate::sse_client::SseClient;
 const STOCK_STREAM_PATH: &str = "/v1/products/phone/stock/stream";
 
 async fn start_server(config: Config) -> (GatewayFixture, TestServer) {
-    let shop = GatewayFixture::new(config);
-    shop.create_product("phone", json!({ "stock": 1_000 })).await;
-    let server = TestServer::start(&shop).await;
-    (shop, server)
+    let fixture = GatewayFixture::new(config);
+    fixture.create_product("phone", json!({ "stock": 1_000 })).await;
+    let server = TestServer::start(&fixture).await;
+    (fixture, server)
 }
 
 fn has_held_units(units: u64) -> impl Fn(&Value) -> bool {
@@ -35,7 +35,7 @@ fn has_status(status: &'static str) -> impl Fn(&Value) -> bool {
 
 #[tokio::test]
 async fn stock_updates_are_streamed_and_coalesced() {
-    let (shop, server) = start_server(test_config(BuyerAuth::Open)).await;
+    let (fixture, server) = start_server(test_config(BuyerAuth::Open)).await;
     let mut streams = [
         SseClient::open(server.address, STOCK_STREAM_PATH, "").await,
         SseClient::open(server.address, STOCK_STREAM_PATH, "Authorization: Bearer viewer-token\r\n").await,
@@ -45,11 +45,11 @@ async fn stock_updates_are_streamed_and_coalesced() {
         assert!(stream.response_head.contains("content-type: text/event-stream"), "{}", stream.response_head);
         let first = stream.next().await.expect("at least one event");
         assert_eq!((first.name.as_str(), first.id), ("stock", None));
-        assert_eq!(first.data, shop.get("/v1/products/phone/stock").await.assert_status(200));
+        assert_eq!(first.data, fixture.get("/v1/products/phone/stock").await.assert_status(200));
     }
     let started_at = Instant::now();
     for buyer in 1..=300 {
-        shop.reserve("phone", &format!("b-{buyer}")).await;
+        fixture.reserve("phone", &format!("b-{buyer}")).await;
     }
     for stream in &mut streams {
         let events = stream.read_until(has_held_units(300)).await;
@@ -63,15 +63,15 @@ async fn stock_updates_are_streamed_and_coalesced() {
 
 #[tokio::test]
 async fn reservation_stream_ends_at_final_status() {
-    let (shop, server) = start_server(test_config(BuyerAuth::Open)).await;
-    let id = shop.reserve("phone", "b-1").await;
+    let (fixture, server) = start_server(test_config(BuyerAuth::Open)).await;
+    let id = fixture.reserve("phone", "b-1").await;
     let path = format!("/v1/reservations/{id}/stream");
     let mut stream = SseClient::open(server.address, &path, "Buyer-Id: b-1\r\n").await;
     let first = stream.next().await.expect("at least one event");
     assert_eq!((first.name.as_str(), &first.data["status"]), ("reservation", &json!("held")));
-    shop.post(&format!("/v1/reservations/{id}/checkout")).token(SERVICE_TOKEN).await.assert_status(200);
+    fixture.post(&format!("/v1/reservations/{id}/checkout")).token(SERVICE_TOKEN).await.assert_status(200);
     stream.read_until(has_status("paying")).await;
-    shop.confirm_payment(&id, 99_900, "usd").await.assert_status(200);
+    fixture.confirm_payment(&id, 99_900, "usd").await.assert_status(200);
     let last = stream.read_until(has_status("paid")).await.pop().expect("at least one event");
     assert_eq!(last.id.as_deref(), Some("end"));
     assert!(last.data["order_id"].is_string(), "{}", last.data);
@@ -89,8 +89,8 @@ async fn reservation_stream_ends_at_final_status() {
 
 #[tokio::test]
 async fn streams_require_read_access() {
-    let (shop, server) = start_server(test_config(BuyerAuth::Service)).await;
-    let response = shop.reservation_request("phone", "b-1", "k", 1).token(SERVICE_TOKEN).await;
+    let (fixture, server) = start_server(test_config(BuyerAuth::Service)).await;
+    let response = fixture.reservation_request("phone", "b-1", "k", 1).token(SERVICE_TOKEN).await;
     let path = format!("/v1/reservations/{}/stream", response.string_field("id"));
     let missing = "/v1/reservations/0193a0c0-7001-7a3b-8000-3f0c5a1d2e4f/stream";
     for (path, headers, status) in [
@@ -112,10 +112,10 @@ async fn streams_require_read_access() {
 
 #[tokio::test]
 async fn stream_url_authorizes_without_headers() {
-    let (shop, server) = start_server(test_config(BuyerAuth::Service)).await;
-    let response = shop.reservation_request("phone", "b-1", "k", 1).token(SERVICE_TOKEN).await;
+    let (fixture, server) = start_server(test_config(BuyerAuth::Service)).await;
+    let response = fixture.reservation_request("phone", "b-1", "k", 1).token(SERVICE_TOKEN).await;
     let url = response.string_field("stream_url");
-    let retry = shop.reservation_request("phone", "b-1", "k", 1).token(SERVICE_TOKEN).await;
+    let retry = fixture.reservation_request("phone", "b-1", "k", 1).token(SERVICE_TOKEN).await;
     assert_eq!(retry.json(), response.json(), "a replayed response is identical");
     let mut stream = SseClient::open(server.address, &url, "").await;
     let first = stream.next().await.expect("at least one event");
@@ -129,40 +129,42 @@ async fn stream_url_authorizes_without_headers() {
     assert_eq!(SseClient::open(server.address, &invalid_url, "").await.status, 401);
     assert_eq!(SseClient::open(server.address, &invalid_url, &fresh_header).await.status, 200);
 
-    let product = shop.get("/v1/products/phone").token(VIEWER_TOKEN).await;
+    let product = fixture.get("/v1/products/phone").token(VIEWER_TOKEN).await;
     let stock_url = product.string_field("stream_url");
     let (_, stock_ticket) = stock_url.split_once('=').expect("ticket is present");
     assert_eq!(SseClient::open(server.address, &stock_url, "").await.status, 200);
     assert_eq!(SseClient::open(server.address, &format!("{path}={stock_ticket}"), "").await.status, 401);
-    let listed = shop.get("/v1/products").token(VIEWER_TOKEN).await.json();
+    let listed = fixture.get("/v1/products").token(VIEWER_TOKEN).await.json();
     assert_eq!(listed["data"][0]["stream_url"], stock_url);
     server.stop().await;
 }
 
 #[tokio::test]
 async fn only_buyer_stream_has_next_action_details() {
-    let (shop, server) = start_server(test_config(BuyerAuth::Open)).await;
-    shop.create_product("seat", json!({ "payment": "provider" })).await;
-    let id = shop.reserve("seat", "b-1").await;
+    let (fixture, server) = start_server(test_config(BuyerAuth::Open)).await;
+    fixture.create_product("seat", json!({ "payment": "provider" })).await;
+    let id = fixture.reserve("seat", "b-1").await;
     let path = format!("/v1/reservations/{id}");
     let url = |response: crate::client::TestResponse| response.string_field("stream_url");
-    let buyer_url = url(shop.get(&path).buyer("b-1").await);
-    let viewer_url = url(shop.get(&path).token(VIEWER_TOKEN).await);
+    let buyer_url = url(fixture.get(&path).buyer("b-1").await);
+    let viewer_url = url(fixture.get(&path).token(VIEWER_TOKEN).await);
     let mut streams = [
         SseClient::open(server.address, &buyer_url, "").await,
         SseClient::open(server.address, &viewer_url, "").await,
     ];
     let body = json!({ "payment_method": "pm_card_visa" });
-    shop.post(&format!("{path}/payment"))
+    fixture
+        .post(&format!("{path}/payment"))
         .buyer("b-1")
         .idempotency_key("k")
         .json(&body)
         .await
         .assert_status(202);
     let action = r#"{"type":"use_stripe_sdk","client_secret":"pi_1_secret_2"}"#;
-    shop.backend.report_provider_result(&id, ProviderResult::Started);
-    shop.backend.report_provider_result(&id, ProviderResult::Created("pi_1".parse().expect("valid id")));
-    shop.backend
+    fixture.backend.report_provider_result(&id, ProviderResult::Started);
+    fixture.backend.report_provider_result(&id, ProviderResult::Created("pi_1".parse().expect("valid id")));
+    fixture
+        .backend
         .report_provider_result(&id, ProviderResult::ActionRequired(action.parse().expect("valid action")));
     let mut actions = Vec::new();
     for stream in &mut streams {
@@ -178,20 +180,20 @@ async fn only_buyer_stream_has_next_action_details() {
 
 #[tokio::test]
 async fn stream_over_limit_is_refused_until_one_closes() {
-    let (shop, server) =
+    let (fixture, server) =
         start_server(Config { streams_max: 1, in_flight_max: 1, ..test_config(BuyerAuth::Open) }).await;
     let stream = SseClient::open(server.address, STOCK_STREAM_PATH, "").await;
     assert_eq!(stream.status, 200);
     let refused = SseClient::open(server.address, STOCK_STREAM_PATH, "").await;
     assert_eq!(refused.status, 503);
     assert!(refused.response_head.contains("retry-after: 1"), "{}", refused.response_head);
-    shop.assert_metric("flashsale_streams_refused_total{stream=\"stock\"} 1").await;
-    shop.assert_metric("flashsale_streams_open{stream=\"stock\"} 1").await;
+    fixture.assert_metric("flashsale_streams_refused_total{stream=\"stock\"} 1").await;
+    fixture.assert_metric("flashsale_streams_open{stream=\"stock\"} 1").await;
     // `in_flight_max` is 1, but an open stream does not count as an in-flight request, so this succeeds.
-    shop.reserve("phone", "b-1").await;
+    fixture.reserve("phone", "b-1").await;
     // The disconnect is detected immediately, without waiting for the next event or heartbeat.
     drop(stream);
-    shop.wait_for_metric("flashsale_streams_open{stream=\"stock\"} 0").await;
+    fixture.wait_for_metric("flashsale_streams_open{stream=\"stock\"} 0").await;
     assert_eq!(SseClient::open(server.address, STOCK_STREAM_PATH, "").await.status, 200);
     server.stop().await;
 }
@@ -199,12 +201,12 @@ async fn stream_over_limit_is_refused_until_one_closes() {
 #[tokio::test]
 async fn streams_are_limited_per_ip() {
     let limits = LimiterConfig { connections_per_ip: 1, ..LimiterConfig::default() };
-    let shop =
+    let fixture =
         GatewayFixture::new(Config { limits, ..test_config(BuyerAuth::Open) }).with_phone_product().await;
     let open = |client: &str| {
         let peer = ConnectInfo(SocketAddr::new(client.parse().expect("valid address"), 50_000));
         let request = Request::get(STOCK_STREAM_PATH).extension(peer).body(Body::empty());
-        shop.app.clone().oneshot(request.expect("valid request"))
+        fixture.app.clone().oneshot(request.expect("valid request"))
     };
     let first = open("203.0.113.7").await.expect("the server responds");
     let statuses = [
@@ -219,8 +221,8 @@ async fn streams_are_limited_per_ip() {
 
 #[tokio::test]
 async fn streams_end_cleanly_on_shutdown() {
-    let (shop, server) = start_server(test_config(BuyerAuth::Open)).await;
-    let id = shop.reserve("phone", "b-1").await;
+    let (fixture, server) = start_server(test_config(BuyerAuth::Open)).await;
+    let id = fixture.reserve("phone", "b-1").await;
     let mut streams = [
         SseClient::open(server.address, STOCK_STREAM_PATH, "").await,
         SseClient::open(server.address, &format!("/v1/reservations/{id}/stream"), "Buyer-Id: b-1\r\n").await,
@@ -233,15 +235,15 @@ async fn streams_end_cleanly_on_shutdown() {
         assert_eq!(stream.next().await, None);
     }
     assert_eq!(stopping.await.aborted_connections, 0);
-    shop.get(STOCK_STREAM_PATH).await.assert_problem(503, "unavailable");
+    fixture.get(STOCK_STREAM_PATH).await.assert_problem(503, "unavailable");
 }
 
 #[tokio::test(start_paused = true)]
 async fn idle_stream_sends_heartbeat_every_15_seconds() {
-    let shop = GatewayFixture::new(test_config(BuyerAuth::Open)).with_phone_product().await;
+    let fixture = GatewayFixture::new(test_config(BuyerAuth::Open)).with_phone_product().await;
     let request = Request::get(STOCK_STREAM_PATH).body(Body::empty());
     let response =
-        shop.app.clone().oneshot(request.expect("valid request")).await.expect("the server responds");
+        fixture.app.clone().oneshot(request.expect("valid request")).await.expect("the server responds");
     let mut body = response.into_body();
     let started_at = tokio::time::Instant::now();
     let mut frames = Vec::new();
@@ -254,11 +256,16 @@ async fn idle_stream_sends_heartbeat_every_15_seconds() {
 }
 
 #[tokio::test]
-async fn archiving_product_sends_event() {
-    let (shop, server) = start_server(test_config(BuyerAuth::Open)).await;
+async fn archiving_product_sends_stock_event() {
+    let (fixture, server) = start_server(test_config(BuyerAuth::Open)).await;
     let mut stream = SseClient::open(server.address, STOCK_STREAM_PATH, "").await;
     let first = stream.next().await.expect("at least one event").data["version"].as_u64();
-    shop.post("/v1/products/phone/archive").token(ADMIN_TOKEN).idempotency_key("k").await.assert_status(200);
+    fixture
+        .post("/v1/products/phone/archive")
+        .token(ADMIN_TOKEN)
+        .idempotency_key("k")
+        .await
+        .assert_status(200);
     let next = stream.next().await.expect("at least one event").data["version"].as_u64();
     assert!(next > first, "{next:?}");
     server.stop().await;

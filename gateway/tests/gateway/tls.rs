@@ -36,20 +36,20 @@ fn self_signed_certificate() -> (Arc<CertifiedKey>, CertificateDer<'static>) {
 }
 
 /// An HTTPS gateway, with the certificate that it serves and the certificate that test clients trust.
-struct HttpsShop {
+struct HttpsGateway {
     fixture: GatewayFixture,
     server: TestServer,
     served_key: watch::Sender<Arc<CertifiedKey>>,
     trusted_cert: CertificateDer<'static>,
 }
 
-impl HttpsShop {
-    async fn start(connection_config: ConnectionConfig) -> HttpsShop {
+impl HttpsGateway {
+    async fn start(connection_config: ConnectionConfig) -> HttpsGateway {
         let (certified, trusted_cert) = self_signed_certificate();
         let served_key = watch::Sender::new(certified);
         let tls = Some(HttpsAcceptor::new(served_key.subscribe()));
         let (fixture, server) = start_server(ConnectionConfig { tls, ..connection_config }).await;
-        HttpsShop { fixture, server, served_key, trusted_cert }
+        HttpsGateway { fixture, server, served_key, trusted_cert }
     }
 
     /// Connects and offers `protocols` through ALPN.
@@ -86,22 +86,22 @@ async fn connect(
 
 #[tokio::test]
 async fn http1_is_used_unless_client_offers_h2() {
-    let shop = HttpsShop::start(ConnectionConfig::default()).await;
+    let gateway = HttpsGateway::start(ConnectionConfig::default()).await;
     for protocols in [&["http/1.1"][..], &[]] {
-        let mut stream = shop.connect(protocols).await.expect("connection succeeds");
+        let mut stream = gateway.connect(protocols).await.expect("connection succeeds");
         let request = raw_reservation_request("b-1").replacen("\r\n", "\r\nConnection: close\r\n", 1);
         stream.write_all(request.as_bytes()).await.expect("write succeeds");
         let mut response = String::new();
         stream.read_to_string(&mut response).await.expect("connection closes cleanly");
         assert!(response.starts_with("HTTP/1.1 201 "), "{response}");
     }
-    shop.server.stop().await;
+    gateway.server.stop().await;
 }
 
 #[tokio::test]
 async fn http2_multiplexes_requests() {
-    let shop = HttpsShop::start(ConnectionConfig::default()).await;
-    let (client, connection) = shop.connect_http2(&["h2", "http/1.1"]).await;
+    let gateway = HttpsGateway::start(ConnectionConfig::default()).await;
+    let (client, connection) = gateway.connect_http2(&["h2", "http/1.1"]).await;
     let requests = (0..50).map(|_| {
         let mut client = client.clone();
         async move {
@@ -116,7 +116,7 @@ async fn http2_multiplexes_requests() {
         assert!(body.starts_with(b"{"), "{body:?}");
     }
     // Shutdown closes the connection even though the client keeps it open.
-    assert_eq!(shop.server.stop().await.aborted_connections, 0);
+    assert_eq!(gateway.server.stop().await.aborted_connections, 0);
     connection.await.expect("task does not panic").expect("connection closes cleanly");
 }
 
@@ -124,40 +124,40 @@ async fn http2_multiplexes_requests() {
 async fn idle_http2_connection_is_closed() {
     let short_timeout =
         ConnectionConfig { header_read_timeout: Duration::from_millis(300), ..ConnectionConfig::default() };
-    let shop = HttpsShop::start(short_timeout).await;
-    let (client, connection) = shop.connect_http2(&["h2"]).await;
+    let gateway = HttpsGateway::start(short_timeout).await;
+    let (client, connection) = gateway.connect_http2(&["h2"]).await;
     connection.await.expect("task does not panic").expect("the server closes the connection cleanly");
     drop(client);
-    shop.fixture.assert_metric("flashsale_http_connections_slow_total{with=\"first_request\"} 1").await;
-    shop.server.stop().await;
+    gateway.fixture.assert_metric("flashsale_http_connections_slow_total{with=\"first_request\"} 1").await;
+    gateway.server.stop().await;
 }
 
 #[tokio::test]
-async fn used_http2_connection_gets_the_idle_timeout() {
+async fn http2_connection_stays_open_for_idle_timeout_after_a_request() {
     let idle_timeout = Duration::from_millis(1_500);
     let header_read_timeout = Duration::from_millis(300);
-    let shop = HttpsShop::start(ConnectionConfig {
+    let gateway = HttpsGateway::start(ConnectionConfig {
         header_read_timeout,
         idle_timeout,
         ..ConnectionConfig::default()
     })
     .await;
-    let (mut client, connection) = shop.connect_http2(&["h2"]).await;
+    let (mut client, connection) = gateway.connect_http2(&["h2"]).await;
     let sent_at = std::time::Instant::now();
     let request = Request::get("https://shop/healthz").body(Empty::<&[u8]>::new());
     assert_eq!(client.send_request(request.expect("valid request")).await.expect("a response").status(), 200);
     let closed = tokio::time::timeout(Duration::from_secs(20), connection).await.expect("the server closes");
     closed.expect("task does not panic").expect("the connection closes cleanly");
     assert!(sent_at.elapsed() >= idle_timeout, "closed after {:?}", sent_at.elapsed());
-    shop.server.stop().await;
+    gateway.server.stop().await;
 }
 
 #[tokio::test]
 async fn http2_client_that_never_reads_is_disconnected() {
     let short_timeout =
         ConnectionConfig { response_read_timeout: Duration::from_millis(50), ..ConnectionConfig::default() };
-    let shop = HttpsShop::start(short_timeout).await;
-    let stream = shop.connect(&["h2"]).await.expect("connection succeeds");
+    let gateway = HttpsGateway::start(short_timeout).await;
+    let stream = gateway.connect(&["h2"]).await.expect("connection succeeds");
     // A flow-control window of zero prevents the server from sending any of the body.
     let mut builder = http2::Builder::new(TokioExecutor::new());
     let handshake = builder.initial_stream_window_size(0).handshake(TokioIo::new(stream)).await;
@@ -170,7 +170,7 @@ async fn http2_client_that_never_reads_is_disconnected() {
     let ended = tokio::time::timeout(Duration::from_secs(20), connection).await;
     // The server aborts the connection, so any result is acceptable.
     let _result = ended.expect("the server closes the connection").expect("task does not panic");
-    assert_eq!(shop.server.stop().await.aborted_connections, 0);
+    assert_eq!(gateway.server.stop().await.aborted_connections, 0);
 }
 
 #[tokio::test]
@@ -178,11 +178,11 @@ async fn large_http2_download_may_be_slow_but_must_not_stall() {
     const PROOF_BYTES: usize = 3 << 20;
     let timeout = Duration::from_millis(400);
     let config = ConnectionConfig { response_read_timeout: timeout, ..ConnectionConfig::default() };
-    let shop = HttpsShop::start(config).await;
-    open_draw(&shop.fixture, &[]).await;
-    close_and_commit_draw(&shop.fixture);
-    shop.fixture.backend.set_proof(vec![b' '; PROOF_BYTES].into());
-    let stream = shop.connect(&["h2"]).await.expect("connection succeeds");
+    let gateway = HttpsGateway::start(config).await;
+    open_draw(&gateway.fixture, &[]).await;
+    close_and_commit_draw(&gateway.fixture);
+    gateway.fixture.backend.set_proof(vec![b' '; PROOF_BYTES].into());
+    let stream = gateway.connect(&["h2"]).await.expect("connection succeeds");
     let mut builder = http2::Builder::new(TokioExecutor::new());
     let handshake = builder.initial_stream_window_size(64 << 10).handshake(TokioIo::new(stream)).await;
     let (mut client, connection): (Http2Client, _) = handshake.expect("HTTP/2 handshake succeeds");
@@ -203,37 +203,39 @@ async fn large_http2_download_may_be_slow_but_must_not_stall() {
     let _unread = client.send_request(request()).await.expect("response headers arrive");
     let ended = tokio::time::timeout(Duration::from_secs(20), connection).await;
     let _result = ended.expect("the server closes the connection").expect("task does not panic");
-    shop.server.stop().await;
+    gateway.server.stop().await;
 }
 
 #[tokio::test]
 async fn idle_and_busy_connections_are_evicted_at_connection_limit() {
-    let shop = HttpsShop::start(ConnectionConfig { connections_max: 1, ..ConnectionConfig::default() }).await;
-    let mut idle_http1 = shop.connect(&["http/1.1"]).await.expect("connection succeeds");
-    let (_idle_client, idle) = shop.connect_http2(&["h2"]).await;
+    let gateway =
+        HttpsGateway::start(ConnectionConfig { connections_max: 1, ..ConnectionConfig::default() }).await;
+    let mut idle_http1 = gateway.connect(&["http/1.1"]).await.expect("connection succeeds");
+    let (_idle_client, idle_connection) = gateway.connect_http2(&["h2"]).await;
     assert_eq!(idle_http1.read(&mut [0]).await.expect("the server closes the connection cleanly"), 0);
-    let (mut busy_client, busy) = shop.connect_http2(&["h2"]).await;
-    idle.await.expect("task does not panic").expect("the server closes the connection cleanly");
+    let (mut busy_client, busy_connection) = gateway.connect_http2(&["h2"]).await;
+    idle_connection.await.expect("task does not panic").expect("the server closes the connection cleanly");
 
     let request = || Request::get("https://shop/missing").body(Empty::new()).expect("valid request");
     let keep_busy = async { while busy_client.send_request(request()).await.is_ok() {} };
-    let ((mut last_client, last), ()) = tokio::join!(shop.connect_http2(&["h2"]), keep_busy);
-    busy.await.expect("task does not panic").expect("the server closes the connection cleanly");
+    let ((mut last_client, last_connection), ()) = tokio::join!(gateway.connect_http2(&["h2"]), keep_busy);
+    busy_connection.await.expect("task does not panic").expect("the server closes the connection cleanly");
     for _ in 0..3 {
         assert_eq!(
             last_client.send_request(request()).await.expect("the connection stays open").status(),
             404
         );
     }
-    assert!(!last.is_finished());
-    shop.fixture.assert_metric("flashsale_http_connections_evicted_total 3").await;
-    shop.server.stop().await;
+    assert!(!last_connection.is_finished());
+    gateway.fixture.assert_metric("flashsale_http_connections_evicted_total 3").await;
+    gateway.server.stop().await;
 }
 
 #[tokio::test]
-async fn http2_connection_with_a_stream_is_not_evicted() {
-    let shop = HttpsShop::start(ConnectionConfig { connections_max: 1, ..ConnectionConfig::default() }).await;
-    let (mut client, _connection) = shop.connect_http2(&["h2"]).await;
+async fn http2_connection_with_open_event_stream_is_not_evicted() {
+    let gateway =
+        HttpsGateway::start(ConnectionConfig { connections_max: 1, ..ConnectionConfig::default() }).await;
+    let (mut client, _connection) = gateway.connect_http2(&["h2"]).await;
     let get =
         |path: &str| Request::get(format!("https://shop{path}")).body(Empty::new()).expect("valid request");
     let stream = client.send_request(get("/v1/products/phone/stock/stream")).await.expect("a response");
@@ -241,63 +243,63 @@ async fn http2_connection_with_a_stream_is_not_evicted() {
     let keep_busy = async { while client.send_request(get("/missing")).await.is_ok() {} };
     tokio::select! {
         () = keep_busy => panic!("the connection got GOAWAY"),
-        new = shop.connect(&["h2"]) => assert!(new.is_err(), "no slot is free"),
+        new = gateway.connect(&["h2"]) => assert!(new.is_err(), "no slot is free"),
     }
     drop(stream);
-    shop.server.stop().await;
+    gateway.server.stop().await;
 }
 
 #[tokio::test]
 async fn new_certificate_applies_to_new_connections() {
-    let shop = HttpsShop::start(ConnectionConfig::default()).await;
-    let mut existing = shop.connect(&["http/1.1"]).await.expect("connection succeeds");
+    let gateway = HttpsGateway::start(ConnectionConfig::default()).await;
+    let mut existing = gateway.connect(&["http/1.1"]).await.expect("connection succeeds");
     let (certified, trusted_cert) = self_signed_certificate();
-    shop.served_key.send_replace(certified);
-    let refused = shop.connect(&[]).await.expect_err("the old certificate is no longer served");
+    gateway.served_key.send_replace(certified);
+    let refused = gateway.connect(&[]).await.expect_err("the old certificate is no longer served");
     assert!(refused.to_string().contains("certificate"), "{refused}");
-    connect(shop.server.address, &trusted_cert, &[]).await.expect("the new certificate is served");
+    connect(gateway.server.address, &trusted_cert, &[]).await.expect("the new certificate is served");
     existing.write_all(HEALTHZ_REQUEST.as_bytes()).await.expect("the existing connection stays open");
     let mut status = [0; 15];
     existing.read_exact(&mut status).await.expect("the server responds");
     assert_eq!(&status, b"HTTP/1.1 200 OK");
     drop(existing);
-    shop.server.stop().await;
+    gateway.server.stop().await;
 }
 
 #[tokio::test]
 async fn failed_handshakes_are_counted_by_reason() {
     let short_timeout =
         ConnectionConfig { header_read_timeout: Duration::from_millis(300), ..ConnectionConfig::default() };
-    let shop = HttpsShop::start(short_timeout).await;
+    let gateway = HttpsGateway::start(short_timeout).await;
 
-    let mut plain = shop.server.connect().await;
-    plain.send(HEALTHZ_REQUEST).await;
-    let (status, body) = plain.expect_response().await;
+    let mut plaintext_client = gateway.server.connect().await;
+    plaintext_client.send(HEALTHZ_REQUEST).await;
+    let (status, body) = plaintext_client.expect_response().await;
     assert!(status == 400 && body.contains("https://"), "{body}");
-    plain.shutdown_write().await;
+    plaintext_client.shutdown_write().await;
 
-    let mut silent = shop.server.connect().await;
-    assert!(silent.is_closed().await);
+    let mut silent_client = gateway.server.connect().await;
+    assert!(silent_client.is_closed().await);
 
     let (_, untrusted_cert) = self_signed_certificate();
-    connect(shop.server.address, &untrusted_cert, &[]).await.expect_err("the certificate is untrusted");
+    connect(gateway.server.address, &untrusted_cert, &[]).await.expect_err("the certificate is untrusted");
 
     for reason in ["plain", "slow", "failed"] {
         let line = format!("flashsale_http_tls_handshakes_failed_total{{reason=\"{reason}\"}} 1");
-        shop.fixture.wait_for_metric(&line).await;
+        gateway.fixture.wait_for_metric(&line).await;
     }
-    shop.server.stop().await;
+    gateway.server.stop().await;
 }
 
 #[tokio::test]
 async fn pending_handshake_does_not_delay_shutdown() {
     let long_deadline =
-        ConnectionConfig { drain_deadline: Duration::from_secs(3600), ..ConnectionConfig::default() };
-    let shop = HttpsShop::start(long_deadline).await;
-    let mut partial = shop.server.connect().await;
-    partial.send("\u{16}\u{3}\u{1}").await;
-    let other = shop.connect(&[]).await.expect("other clients can connect");
+        ConnectionConfig { drain_timeout: Duration::from_secs(3600), ..ConnectionConfig::default() };
+    let gateway = HttpsGateway::start(long_deadline).await;
+    let mut stalled_client = gateway.server.connect().await;
+    stalled_client.send("\u{16}\u{3}\u{1}").await;
+    let other = gateway.connect(&[]).await.expect("other clients can connect");
     drop(other);
-    assert_eq!(shop.server.stop().await.aborted_connections, 0);
-    assert!(partial.is_closed().await);
+    assert_eq!(gateway.server.stop().await.aborted_connections, 0);
+    assert!(stalled_client.is_closed().await);
 }

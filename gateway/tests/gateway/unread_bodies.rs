@@ -26,12 +26,12 @@ fn with_tracked_body(request: TestRequest) -> (TestRequest, Arc<AtomicBool>) {
 async fn refused_request_body_is_drained() {
     let path = "/v1/products/phone/reservations";
     let limits = LimiterConfig { per_ip: "1/h burst 1".parse().ok(), ..LimiterConfig::default() };
-    let rate_limited_shop = GatewayFixture::new(Config { limits, ..test_config(BuyerAuth::Open) });
-    rate_limited_shop.get("/v1/products").client_ip("203.0.113.7").await.assert_status(200);
-    let overloaded_shop = GatewayFixture::new(Config { in_flight_max: 0, ..test_config(BuyerAuth::Open) });
+    let rate_limited_gateway = GatewayFixture::new(Config { limits, ..test_config(BuyerAuth::Open) });
+    rate_limited_gateway.get("/v1/products").client_ip("203.0.113.7").await.assert_status(200);
+    let overloaded_gateway = GatewayFixture::new(Config { in_flight_max: 0, ..test_config(BuyerAuth::Open) });
     for (status, request) in [
-        (429, rate_limited_shop.post(path).client_ip("203.0.113.7")),
-        (503, overloaded_shop.post(path)),
+        (429, rate_limited_gateway.post(path).client_ip("203.0.113.7")),
+        (503, overloaded_gateway.post(path)),
         (400, open_auth_gateway().post("/v1/products/a%20b/reservations")),
         (404, open_auth_gateway().post("/v1/nothing")),
     ] {

@@ -7,7 +7,7 @@ use crate::fixture::{ADMIN_TOKEN, GatewayFixture, open_auth_gateway};
 
 const WAITLIST_PATH: &str = "/v1/products/shoe.42/waitlist";
 
-async fn sold_out_shop() -> GatewayFixture {
+async fn gateway_with_sold_out_product() -> GatewayFixture {
     let shop = open_auth_gateway();
     let fields = json!({ "stock": 0, "max_per_buyer": 2, "waitlist": true, "offer_seconds": 90 });
     shop.create_product("shoe.42", fields).await;
@@ -25,8 +25,8 @@ async fn get_waitlist_entry(shop: &GatewayFixture, buyer: &str) -> Value {
 }
 
 #[tokio::test]
-async fn product_settings_are_kept_unless_given() {
-    let shop = sold_out_shop().await;
+async fn product_update_keeps_waitlist_settings_that_it_omits() {
+    let shop = gateway_with_sold_out_product().await;
     let settings = |product: Value| json!([product["waitlist"], product["offer_seconds"]]);
     let replaced = shop.put_product("shoe.42", json!({ "stock": 0, "sku": "S-42" })).await;
     assert_eq!(settings(replaced.assert_status(200)), json!([true, 90]));
@@ -46,14 +46,14 @@ async fn product_settings_are_kept_unless_given() {
 
 #[tokio::test]
 async fn free_unit_is_offered_to_each_entry_in_turn() {
-    let shop = sold_out_shop().await;
-    let large =
+    let shop = gateway_with_sold_out_product().await;
+    let two_unit_entry =
         shop.post(WAITLIST_PATH).buyer("pair").json(&json!({ "quantity": 2 })).await.assert_status(200);
     let waiting = json!({
         "product_id": "shoe.42", "quantity": 2, "status": "waiting", "position": 1, "ahead": 0,
         "reservation_id": null, "expires_at": null,
     });
-    assert_eq!(large, waiting);
+    assert_eq!(two_unit_entry, waiting);
     for (position, buyer) in (2..).zip(["ann", "bob", "cy", "dee"]) {
         for _ in 0..2 {
             assert_eq!(shop.post(WAITLIST_PATH).buyer(buyer).await.assert_status(200)["position"], position);
@@ -86,7 +86,7 @@ async fn free_unit_is_offered_to_each_entry_in_turn() {
 
 #[tokio::test]
 async fn refused_waitlist_join_reports_the_cause() {
-    let shop = sold_out_shop().await.with_phone_product().await;
+    let shop = gateway_with_sold_out_product().await.with_phone_product().await;
     let join =
         |buyer, quantity: u32| shop.post(WAITLIST_PATH).buyer(buyer).json(&json!({ "quantity": quantity }));
     join("ann", 0).await.assert_invalid_request(&["`quantity`"]);

@@ -13,75 +13,78 @@ const WEBHOOK_PATH: &str = "/v1/webhooks/stripe";
 /// unchanged.
 const EVENT_BODY: &[u8] = b"{ \"id\" :\t\"evt_1\",\"\xc3\xa9\": [1.0] }\n";
 
-fn signed_event(shop: &GatewayFixture, body: impl Into<Body>) -> TestRequest {
-    shop.post(WEBHOOK_PATH).header("Stripe-Signature", "t=1,v1=ab").body(body.into())
+fn signed_event(fixture: &GatewayFixture, body: impl Into<Body>) -> TestRequest {
+    fixture.post(WEBHOOK_PATH).header("Stripe-Signature", "t=1,v1=ab").body(body.into())
 }
 
-async fn assert_counted_once(shop: &GatewayFixture, outcome: &str) {
-    shop.assert_metric(&format!("flashsale_webhooks_total{{outcome=\"{outcome}\"}} 1")).await;
+async fn assert_counted_once(fixture: &GatewayFixture, outcome: &str) {
+    fixture.assert_metric(&format!("flashsale_webhooks_total{{outcome=\"{outcome}\"}} 1")).await;
 }
 
 #[tokio::test]
 async fn body_is_forwarded_unchanged() {
-    let shop = open_auth_gateway();
-    let response = signed_event(&shop, EVENT_BODY).await;
+    let fixture = open_auth_gateway();
+    let response = signed_event(&fixture, EVENT_BODY).await;
     assert_eq!((response.status, response.text()), (200, ""));
-    let received = shop.backend.with_provider(|provider| std::mem::take(&mut provider.received_webhooks));
+    let received = fixture.backend.with_provider(|provider| std::mem::take(&mut provider.received_webhooks));
     assert_eq!(received, [("t=1,v1=ab".to_owned(), EVENT_BODY.into())]);
-    assert_counted_once(&shop, "taken").await;
+    assert_counted_once(&fixture, "taken").await;
 }
 
 #[tokio::test]
 async fn invalid_signature_is_refused_and_counted() {
-    let shop = open_auth_gateway();
+    let fixture = open_auth_gateway();
     let reason = "the signature was made with another secret".to_owned();
-    shop.backend
+    fixture
+        .backend
         .with_provider(|provider| provider.webhook_result = Err(ProviderWebhookError::Invalid { reason }));
-    signed_event(&shop, EVENT_BODY).await.assert_invalid_request(&["another secret"]);
-    assert_counted_once(&shop, "refused").await;
+    signed_event(&fixture, EVENT_BODY).await.assert_invalid_request(&["another secret"]);
+    assert_counted_once(&fixture, "refused").await;
 }
 
 #[tokio::test]
 async fn unsigned_event_is_not_forwarded() {
-    let shop = open_auth_gateway();
-    let unsigned = shop.post(WEBHOOK_PATH).body(Body::from(EVENT_BODY)).await;
+    let fixture = open_auth_gateway();
+    let unsigned = fixture.post(WEBHOOK_PATH).body(Body::from(EVENT_BODY)).await;
     unsigned.assert_invalid_request(&["Stripe-Signature"]);
-    assert!(shop.backend.with_provider(|provider| provider.received_webhooks.is_empty()));
-    assert_counted_once(&shop, "refused").await;
+    assert!(fixture.backend.with_provider(|provider| provider.received_webhooks.is_empty()));
+    assert_counted_once(&fixture, "refused").await;
 }
 
 #[tokio::test]
-async fn unrecorded_event_returns_503() {
-    let shop = open_auth_gateway();
-    shop.backend.with_provider(|provider| provider.webhook_result = Err(ProviderWebhookError::Unavailable));
-    signed_event(&shop, EVENT_BODY).await.assert_problem(503, "unavailable");
-    assert_counted_once(&shop, "unavailable").await;
+async fn webhook_returns_503_if_backend_is_unavailable() {
+    let fixture = open_auth_gateway();
+    fixture
+        .backend
+        .with_provider(|provider| provider.webhook_result = Err(ProviderWebhookError::Unavailable));
+    signed_event(&fixture, EVENT_BODY).await.assert_problem(503, "unavailable");
+    assert_counted_once(&fixture, "unavailable").await;
 }
 
 #[tokio::test]
 async fn webhook_body_limit_exceeds_api_body_limit() {
-    let shop = open_auth_gateway();
-    let long = vec![b'x'; 200_000];
-    let response = signed_event(&shop, long).await;
+    let fixture = open_auth_gateway();
+    let large_body = vec![b'x'; 200_000];
+    let response = signed_event(&fixture, large_body).await;
     assert_eq!(response.status, 200);
 }
 
 #[tokio::test]
 async fn oversized_event_is_refused() {
-    let shop = open_auth_gateway();
-    let long = vec![b'x'; 300_000];
-    let response = signed_event(&shop, long).await;
+    let fixture = open_auth_gateway();
+    let oversized_body = vec![b'x'; 300_000];
+    let response = signed_event(&fixture, oversized_body).await;
     response.assert_problem(413, "invalid_request");
-    assert_counted_once(&shop, "refused").await;
+    assert_counted_once(&fixture, "refused").await;
 }
 
 #[tokio::test]
 async fn truncated_event_is_refused_and_counted() {
-    let shop = open_auth_gateway();
+    let fixture = open_auth_gateway();
     let broken = futures_util::stream::iter([Ok("{"), Err(std::io::Error::other("gone"))]);
-    let event = signed_event(&shop, Body::from_stream(broken));
+    let event = signed_event(&fixture, Body::from_stream(broken));
     event.await.assert_problem(400, "invalid_request");
-    assert_counted_once(&shop, "refused").await;
+    assert_counted_once(&fixture, "refused").await;
 }
 
 #[tokio::test]
@@ -89,31 +92,33 @@ async fn unknown_and_ignored_events_return_200_and_are_counted() {
     for (result, outcome) in
         [(ProviderWebhookOutcome::UnknownPayment, "unknown"), (ProviderWebhookOutcome::Ignored, "ignored")]
     {
-        let shop = open_auth_gateway();
-        shop.backend.with_provider(|provider| provider.webhook_result = Ok(result));
-        assert_eq!(signed_event(&shop, EVENT_BODY).await.status, 200);
-        assert_counted_once(&shop, outcome).await;
+        let fixture = open_auth_gateway();
+        fixture.backend.with_provider(|provider| provider.webhook_result = Ok(result));
+        assert_eq!(signed_event(&fixture, EVENT_BODY).await.status, 200);
+        assert_counted_once(&fixture, outcome).await;
     }
 }
 
 #[tokio::test]
 async fn stalled_webhooks_do_not_block_other_clients() {
-    let shop = GatewayFixture::new(Config { in_flight_max: 1, ..test_config(BuyerAuth::Open) })
+    let fixture = GatewayFixture::new(Config { in_flight_max: 1, ..test_config(BuyerAuth::Open) })
         .with_phone_product()
         .await;
-    let request_from = |address| signed_event(&shop, EVENT_BODY).client_ip(address);
+    let request_from = |address| signed_event(&fixture, EVENT_BODY).client_ip(address);
     let mut stalled = JoinSet::new();
     for _ in 0..256 {
         request_from("203.0.113.7").send_with_stalled_body(&mut stalled).await;
     }
     request_from("203.0.113.7").await.assert_problem(503, "overloaded");
     assert_eq!(request_from("203.0.113.8").await.status, 200);
-    shop.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
+    fixture.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
 }
 
 #[tokio::test]
 async fn webhook_returns_404_without_provider() {
-    let shop = open_auth_gateway();
-    shop.backend.with_provider(|provider| provider.webhook_result = Err(ProviderWebhookError::NotConfigured));
-    signed_event(&shop, EVENT_BODY).await.assert_problem(404, "not_found");
+    let fixture = open_auth_gateway();
+    fixture
+        .backend
+        .with_provider(|provider| provider.webhook_result = Err(ProviderWebhookError::NotConfigured));
+    signed_event(&fixture, EVENT_BODY).await.assert_problem(404, "not_found");
 }

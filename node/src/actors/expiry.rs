@@ -21,7 +21,7 @@ use crate::shard::message::{ShardMessage, TimerDeadlines};
 /// newest batch's timestamp, so a failover or restart can set the clock back by at most this interval.
 const BATCH_INTERVAL_MAX: DurationMillis = DurationMillis(1_000);
 /// Minimum time between two requests for a batch, so that deadlines that are close together share a batch.
-const REQUEST_INTERVAL_MS: u64 = 10;
+const BATCH_REQUEST_INTERVAL_MIN_MS: u64 = 10;
 
 /// The result of [`ExpiryCore::poll`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,8 +53,11 @@ impl ExpiryCore {
         if wait_ms > 0 {
             return ExpiryDecision { should_advance_time: false, poll_after: DurationMillis(wait_ms) };
         }
-        self.next_request_ms = reading.boot_ms + REQUEST_INTERVAL_MS;
-        ExpiryDecision { should_advance_time: true, poll_after: DurationMillis(REQUEST_INTERVAL_MS) }
+        self.next_request_ms = reading.boot_ms + BATCH_REQUEST_INTERVAL_MIN_MS;
+        ExpiryDecision {
+            should_advance_time: true,
+            poll_after: DurationMillis(BATCH_REQUEST_INTERVAL_MIN_MS),
+        }
     }
 }
 
@@ -134,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_are_timed_to_the_deadline_and_repeated_until_applied() {
+    fn batch_is_requested_at_deadline_and_again_until_applied() {
         let mut core = ExpiryCore::default();
         let mut poll = |now, deadlines| {
             let reading = ClockReading { boot_ms: now, wall_ms: 0, boot_us: 0 };

@@ -159,8 +159,8 @@ impl InventoryActor {
                 observed
                     .into_iter()
                     .for_each(|observed| observed.report_applied(self.deps.shard, self.core.hash_history()));
-                self.deps.stats.record_apply(started_at.elapsed(), self.core.applied());
-                self.maybe_snapshot(ctx, payload_bytes);
+                self.deps.stats.record_apply(started_at.elapsed(), self.core.last_applied());
+                self.snapshot_if_due(ctx, payload_bytes);
                 signal_done(done);
             }
             InternalWork::InstallSnapshot { engine, applied, done } => {
@@ -188,7 +188,7 @@ impl InventoryActor {
     }
 
     /// Counts applied log bytes and triggers a snapshot when one is due.
-    fn maybe_snapshot(&mut self, ctx: &mut Context<InventoryActor>, applied_bytes: u64) {
+    fn snapshot_if_due(&mut self, ctx: &mut Context<InventoryActor>, applied_bytes: u64) {
         if !self.deps.snapshot_trigger.record_applied(applied_bytes) {
             return;
         }
@@ -217,7 +217,7 @@ impl InventoryActor {
         self.start_fast_ticks(ctx, reading);
         self.deps.stats.set_event_sequence(self.core.engine().event_sequence());
         self.deps.stats.set_active_state_machine_version(self.core.engine().state_machine_version());
-        self.deps.stats.set_backlog(self.core.backlog());
+        self.deps.stats.set_backlog(self.core.backlog_len());
         self.deps.stats.set_alarms(self.core.engine().alarms());
         self.deps.stats.set_clock_spread(self.core.clock_spread());
     }
@@ -275,8 +275,8 @@ impl InventoryActor {
             leader_info.as_ref().map(|leader_info| leader_info.leader_term),
             changed_tasks,
         );
-        self.deps.deadlines.publish(leader_info.as_ref().and_then(|_| self.core.deadlines()));
-        let applied_as_leader = leader_info.as_ref().and(self.core.applied());
+        self.deps.deadlines.publish(leader_info.as_ref().and_then(|_| self.core.timer_deadlines()));
+        let applied_as_leader = leader_info.as_ref().and(self.core.last_applied());
         self.deps.leader_info.send_if_modified(|published| {
             let is_changed = *published != leader_info;
             if is_changed {
@@ -289,7 +289,7 @@ impl InventoryActor {
 
     /// Writes the changes of the applied entries to the product cache, or the whole state if `is_snapshot`.
     fn update_cache(&mut self, is_snapshot: bool) {
-        let applied_index = self.core.applied().map_or(0, |applied| applied.index);
+        let applied_index = self.core.last_applied().map_or(0, |applied| applied.index);
         if std::mem::replace(&mut self.cached_index, applied_index) == applied_index && !is_snapshot {
             return;
         }
@@ -409,7 +409,7 @@ impl Actor for InventoryActor {
     fn started(&mut self, ctx: &mut Context<InventoryActor>) {
         self.update_cache(true);
         #[cfg(feature = "simulation")]
-        crate::simulation::on_replica_opened(self.deps.shard, self.core.applied(), self.core.engine());
+        crate::simulation::on_replica_opened(self.deps.shard, self.core.last_applied(), self.core.engine());
         let address = ctx.address();
         // The mailbox holds at most one wakeup, so it is never full. A closed mailbox needs no wakeup.
         self.deps.inbox.set_waker(move || drop(address.try_send(Wake)));

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use actix::{Actor, AsyncContext, Context, SpawnHandle};
 use engine::DurationMillis;
-use raft::process::abort_on_panic;
+use raft::fatal_exit::abort_on_panic;
 use tokio::time::Instant;
 
 /// Longer timer delays are shortened to this. Firing early is harmless, because each actor checks what is

@@ -15,7 +15,7 @@ use payment::client::CallOutcome;
 use payment::saga::{
     AlarmCause, OperationId, PaymentPhase, ReportError, ReportStatus, ReportWriter, SagaAction, SagaCore,
 };
-use raft::process::{self, abort_on_panic};
+use raft::fatal_exit::{self, abort_on_panic};
 use telemetry::traces::{self, Span};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout};
@@ -40,25 +40,25 @@ pub struct SagaDeps<J> {
     pub task_queue: Arc<PaymentTaskQueue>,
     pub provider: Arc<Provider>,
     /// Writes task results to the shard's Raft log.
-    pub journal: Arc<J>,
+    pub report_writer: Arc<J>,
     pub clock: ShardClock,
 }
 
 #[derive(Clone, Debug, Default)]
 pub struct SagaStats {
     /// Number of reports recorded in the log.
-    pub reports: u64,
+    pub recorded_report_count: u64,
     /// Number of times that recording a report failed.
-    pub failed_reports: u64,
+    pub failed_report_count: u64,
     /// Number of alarms raised. An alarm means that a payment needs an operator's attention.
-    pub alarms: u64,
+    pub alarm_count: u64,
     /// Number of payment requests that the provider refused because of a problem with the request itself or
     /// with the shop's merchant account, rather than with the buyer's card.
-    pub failed_requests: u64,
+    pub failed_request_count: u64,
     /// Number of pending tasks.
-    pub tasks: usize,
+    pub pending_task_count: usize,
     /// Number of succeeded refunds that are still polled, because the buyer's bank can still reject them.
-    pub refund_rechecks: usize,
+    pub refund_recheck_count: usize,
     /// Shard and start time of the oldest task in each payment phase. Phases without tasks have no entry.
     oldest_tasks: BTreeMap<PaymentPhase, (ShardId, UnixMillis)>,
 }
@@ -157,8 +157,8 @@ impl<J: ReportWriter> SagaActor<J> {
         }
         let core = &self.core;
         self.stats.send_modify(|stats| {
-            stats.tasks = core.task_count();
-            stats.refund_rechecks = core.recheck_count();
+            stats.pending_task_count = core.task_count();
+            stats.refund_recheck_count = core.recheck_count();
             let oldest = |phase| Some((phase, core.oldest_task(phase)?));
             stats.oldest_tasks = PaymentPhase::ALL.into_iter().filter_map(oldest).collect();
         });
@@ -180,14 +180,14 @@ impl<J: ReportWriter> SagaActor<J> {
         let provider = Arc::clone(&self.deps.provider);
         match action {
             SagaAction::AwaitStart(id, account, deadline) => {
-                let (deadline, cancel) = (self.local_deadline(id, deadline), self.cancel_token(id));
+                let (deadline, cancel) = (self.local_deadline(id, deadline), self.register_cancel_token(id));
                 self.spawn(id, async move {
                     let is_granted = provider.wait_to_start(&account, deadline, &cancel).await;
                     OperationOutcome::StartPermit { is_granted }
                 });
             }
             SagaAction::Call(id, call, deadline) => {
-                let (deadline, cancel) = (self.local_deadline(id, deadline), self.cancel_token(id));
+                let (deadline, cancel) = (self.local_deadline(id, deadline), self.register_cancel_token(id));
                 self.spawn(id, async move {
                     // No HTTP request triggers this call directly, so its span joins the reservation's trace.
                     let span = Span::for_entity(id.reservation().0, call.endpoint.name());
@@ -197,9 +197,9 @@ impl<J: ReportWriter> SagaActor<J> {
                 });
             }
             SagaAction::Report(id, report) => {
-                let journal = Arc::clone(&self.deps.journal);
+                let report_writer = Arc::clone(&self.deps.report_writer);
                 self.spawn(id, async move {
-                    OperationOutcome::Report(journal.write_report(id.shard(), report).await)
+                    OperationOutcome::Report(report_writer.write_report(id.shard(), report).await)
                 });
             }
             SagaAction::Cancel(id) => {
@@ -209,8 +209,9 @@ impl<J: ReportWriter> SagaActor<J> {
             }
             SagaAction::Alarm(alarm) => {
                 self.stats.send_modify(|stats| {
-                    stats.alarms += 1;
-                    stats.failed_requests += u64::from(matches!(alarm.cause, AlarmCause::RequestFailed(_)));
+                    stats.alarm_count += 1;
+                    stats.failed_request_count +=
+                        u64::from(matches!(alarm.cause, AlarmCause::RequestFailed(_)));
                 });
                 if !alarm.is_repeat {
                     let (reservation, attempt) = (alarm.reservation, alarm.attempt);
@@ -232,7 +233,7 @@ impl<J: ReportWriter> SagaActor<J> {
         }));
     }
 
-    fn cancel_token(&mut self, id: OperationId) -> CancellationToken {
+    fn register_cancel_token(&mut self, id: OperationId) -> CancellationToken {
         let token = self.shutdown_control.stop.child_token();
         self.cancel_tokens.insert(id, token.clone());
         token
@@ -255,7 +256,7 @@ impl<J: ReportWriter> Actor for SagaActor<J> {
             if stop.run_until_cancelled(provider.stopped()).await.is_some() {
                 // Exit if the provider's rate limiter stops. Otherwise this node would keep leading its
                 // shards while no node processes their payments.
-                process::exit_with_error("the payment rate limiter stopped unexpectedly: exiting");
+                fatal_exit::exit_with_error("the payment rate limiter stopped unexpectedly: exiting");
             }
         };
         let updates = stream::unfold(Arc::clone(&self.deps.task_queue), async |task_queue| {
@@ -275,8 +276,8 @@ impl<J: ReportWriter> StreamHandler<BTreeMap<ShardId, TaskUpdates>> for SagaActo
             } else if is_reset {
                 self.core.on_leader_elected(now, shard, sagas.into_values().flatten().collect());
             } else {
-                let saga = |(reservation, tasks)| SagaTasks { reservation, tasks };
-                self.core.update_tasks(now, shard, sagas.into_iter().map(saga).collect());
+                let to_saga_tasks = |(reservation, tasks)| SagaTasks { reservation, tasks };
+                self.core.update_tasks(now, shard, sagas.into_iter().map(to_saga_tasks).collect());
             }
         }
         self.flush(ctx);
@@ -292,8 +293,8 @@ impl<J: ReportWriter> StreamHandler<Completion> for SagaActor<J> {
             OperationOutcome::Call(outcome) => self.core.on_call_outcome(now, id, outcome),
             OperationOutcome::Report(result) => {
                 self.stats.send_modify(|stats| match result {
-                    Ok(_) => stats.reports += 1,
-                    Err(_) => stats.failed_reports += 1,
+                    Ok(_) => stats.recorded_report_count += 1,
+                    Err(_) => stats.failed_report_count += 1,
                 });
                 self.core.on_report_result(now, id, result);
             }

@@ -17,7 +17,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 use tracing::info;
 
-use super::{ArchiveContext, ArchiveView, calls, format};
+use super::{ArchiveContext, ArchiveView, format, peer_calls};
 use crate::replica::Replica;
 use crate::shard::clock::ClockReading;
 use crate::shard::inbox::InternalWork;
@@ -35,13 +35,13 @@ const SCAN_INTERVAL_MAX: Duration = Duration::from_secs(600);
 const RESTORE_GRACE: Duration = Duration::from_secs(1);
 /// Ratio of the pause after writing a file to the time that writing it took. The pause leaves disk and CPU to
 /// running sales.
-const PAUSE_FACTOR: u32 = 2;
+const PAUSE_TO_WRITE_TIME_RATIO: u32 = 2;
 /// Maximum attempts to add a file to the manifest. An attempt fails if another command has meanwhile advanced
 /// the manifest's generation (its change counter).
-const ATTEMPTS_MAX: usize = 3;
+const ADD_FILE_ATTEMPTS_MAX: usize = 3;
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval between the empty batches that bring an idle shard's log time (its replicated clock) up to date.
-const ADVANCE_INTERVAL: Duration = Duration::from_millis(10);
+const EMPTY_BATCH_INTERVAL: Duration = Duration::from_millis(10);
 
 struct Archiver<'a> {
     context: &'a ArchiveContext,
@@ -64,7 +64,7 @@ impl Archiver<'_> {
         let mut schedules = vec![(Instant::now(), check_interval); self.context.replicas.slots().len()];
         loop {
             sleep(POLL_INTERVAL).await;
-            for replica in &self.context.replicas.all() {
+            for replica in &self.context.replicas.open_replicas() {
                 let (due_at, interval) = &mut schedules[usize::from(replica.shard.0)];
                 let shard = self.context.archive.shard(replica.shard);
                 let outage = &shard.archiver_outage;
@@ -125,7 +125,7 @@ impl Archiver<'_> {
             if self.add_file(replica, scanned_generation, &bytes, &orders).await? {
                 order_count += orders.len();
             }
-            sleep((started_at.elapsed() * PAUSE_FACTOR).min(POLL_INTERVAL)).await;
+            sleep((started_at.elapsed() * PAUSE_TO_WRITE_TIME_RATIO).min(POLL_INTERVAL)).await;
         }
         if order_count > 0 {
             info!(shard = %replica.shard, orders = order_count, "moved orders to the archive");
@@ -144,8 +144,8 @@ impl Archiver<'_> {
     ) -> io::Result<bool> {
         let _publishing = self.publish_lock.lock().await;
         let (checksum, mut tried_generation) = (format::checksum(bytes), None);
-        for _ in 0..ATTEMPTS_MAX {
-            let Some(view) = calls::archive_view(replica).await else { break };
+        for _ in 0..ADD_FILE_ATTEMPTS_MAX {
+            let Some(view) = peer_calls::archive_view(replica).await else { break };
             let generation = view.manifest.generation();
             // Give up in two cases. If the last attempt was refused although the generation is unchanged, an
             // order has changed. If a buyer was erased since the scan, their data must not reach the disk
@@ -167,7 +167,7 @@ impl Archiver<'_> {
     async fn run_rewrite_loop(&self) {
         loop {
             sleep(POLL_INTERVAL).await;
-            for replica in &self.context.replicas.all() {
+            for replica in &self.context.replicas.open_replicas() {
                 let shard = self.context.archive.shard(replica.shard);
                 if log_time_if_leader(replica).is_some() && shard.needs_rewrite.load(Ordering::Relaxed) {
                     let result = replica.while_open(self.rewrite_files(replica)).await.unwrap_or(Ok(()));
@@ -181,7 +181,7 @@ impl Archiver<'_> {
     /// damaged, so that they do not block the others. Stops at the first refused rewrite: a refusal means
     /// that restores or erasures are in progress, so the other rewrites would be refused too.
     async fn rewrite_files(&self, replica: &Replica) -> io::Result<()> {
-        let Some(view) = calls::archive_view(replica).await else { return Ok(()) };
+        let Some(view) = peer_calls::archive_view(replica).await else { return Ok(()) };
         let files = &self.context.archive.shard(replica.shard).files;
         for file in view
             .manifest
@@ -198,7 +198,8 @@ impl Archiver<'_> {
     /// Returns whether the file is known to be rewritten or gone.
     async fn rewrite_file(&self, replica: &Replica, number: u64) -> io::Result<bool> {
         let _publishing = self.publish_lock.lock().await;
-        let Some(view) = calls::archive_view(replica).await.filter(|_| log_time_if_leader(replica).is_some())
+        let Some(view) =
+            peer_calls::archive_view(replica).await.filter(|_| log_time_if_leader(replica).is_some())
         else {
             return Ok(false);
         };
@@ -225,7 +226,7 @@ impl Archiver<'_> {
         bytes: Vec<u8>,
         command: Command,
     ) -> io::Result<bool> {
-        calls::store_on_quorum(self.context, replica, id, bytes).await?;
+        peer_calls::store_on_quorum(self.context, replica, id, bytes).await?;
         let op = ShardOp::Command(command, None);
         let result = self.context.router.request(replica.shard, op, Instant::now() + COMMAND_TIMEOUT).await;
         Ok(matches!(result, Ok(CommandResult::Done { .. })))
@@ -248,7 +249,7 @@ async fn advance_log_time_to(replica: &Replica, now: UnixMillis) {
         && replica.inbox.inspect(move |core| core.engine().now() < now).await == Some(true)
     {
         replica.inbox.push_work(InternalWork::Message(ShardMessage::AdvanceTime));
-        sleep(ADVANCE_INTERVAL).await;
+        sleep(EMPTY_BATCH_INTERVAL).await;
     }
 }
 

@@ -50,12 +50,12 @@ pub(super) fn verify_checksum(id: ArchiveFileId, bytes: &[u8]) -> io::Result<()>
     if checksum(bytes) == id.checksum {
         Ok(())
     } else {
-        Err(damage_error("the file does not match its checksum"))
+        Err(corruption_error("the file does not match its checksum"))
     }
 }
 
 pub(super) fn encode<'a>(orders: impl ExactSizeIterator<Item = Option<&'a ArchivedOrder>>) -> Vec<u8> {
-    let records_start = table_bytes(orders.len());
+    let records_start = table_size_bytes(orders.len());
     let (mut bytes, mut records) = (MAGIC.to_vec(), Vec::new());
     bytes.extend(u16::try_from(orders.len()).expect("a file has a few thousand orders").to_le_bytes());
     for order in orders {
@@ -77,17 +77,17 @@ pub(super) fn decode(file: &ArchiveFile, bytes: &[u8]) -> io::Result<FileOrders>
     verify_checksum(file.id, bytes)?;
     let content = decode_without_manifest(bytes)?;
     if ArchiveTotals::from_orders(archived_orders(file, &content).map(|(_, order)| order)) != file.totals {
-        return Err(damage_error("the orders do not add up to the totals in the shard's state"));
+        return Err(corruption_error("the orders do not add up to the totals in the shard's state"));
     }
     Ok(content)
 }
 
 /// Decodes a whole file without comparing it with the checksum and totals in the shard's manifest.
 pub(super) fn decode_without_manifest(bytes: &[u8]) -> io::Result<FileOrders> {
-    let too_short = || damage_error("the file is too short");
+    let too_short = || corruption_error("the file is too short");
     let len = bytes.get(MAGIC.len()..).and_then(<[u8]>::first_chunk).ok_or_else(too_short)?;
     let slice = |range: Range<usize>| bytes.get(range).ok_or_else(too_short);
-    let table = decode_table(slice(0..table_bytes(u16::from_le_bytes(*len).into()))?)?;
+    let table = decode_table(slice(0..table_size_bytes(u16::from_le_bytes(*len).into()))?)?;
     let record = |range: Range<usize>| (!range.is_empty()).then(|| decode_record(slice(range)?)).transpose();
     table.into_iter().map(record).collect()
 }
@@ -103,22 +103,22 @@ pub(super) fn archived_orders<'a>(
     positions.filter_map(|(position, order)| Some((position, order.as_ref()?)))
 }
 
-pub(super) fn table_bytes(positions: usize) -> usize {
-    MAGIC.len() + COUNT_BYTES + positions * OFFSET_BYTES + CRC_BYTES
+pub(super) fn table_size_bytes(position_count: usize) -> usize {
+    MAGIC.len() + COUNT_BYTES + position_count * OFFSET_BYTES + CRC_BYTES
 }
 
 /// Returns the byte range of each position's record.
 pub(super) fn decode_table(bytes: &[u8]) -> io::Result<Vec<Range<usize>>> {
     let table = bytes.split_last_chunk().filter(|(table, crc)| crc32c::crc32c(table).to_le_bytes() == **crc);
-    let (table, _) = table.ok_or_else(|| damage_error("the offset table does not match its checksum"))?;
+    let (table, _) = table.ok_or_else(|| corruption_error("the offset table does not match its checksum"))?;
     let offsets = table.strip_prefix(MAGIC).and_then(|rest| rest.get(COUNT_BYTES..));
-    let offsets = offsets.ok_or_else(|| damage_error("the file has an unknown format"))?;
+    let offsets = offsets.ok_or_else(|| corruption_error("the file has an unknown format"))?;
     let mut previous_end = bytes.len();
     let ranges = offsets.as_chunks::<OFFSET_BYTES>().0.iter().map(|end| {
         let end = u32::from_le_bytes(*end) as usize;
         let start = std::mem::replace(&mut previous_end, end);
         let is_valid = (start..=FILE_BYTES_MAX).contains(&end);
-        if is_valid { Ok(start..end) } else { Err(damage_error("an offset is out of range")) }
+        if is_valid { Ok(start..end) } else { Err(corruption_error("an offset is out of range")) }
     });
     ranges.collect()
 }
@@ -126,10 +126,10 @@ pub(super) fn decode_table(bytes: &[u8]) -> io::Result<Vec<Range<usize>>> {
 pub(super) fn decode_record(bytes: &[u8]) -> io::Result<ArchivedOrder> {
     let record =
         bytes.split_first_chunk().filter(|(crc, order)| crc32c::crc32c(order).to_le_bytes() == **crc);
-    let (_, order) = record.ok_or_else(|| damage_error("an order does not match its checksum"))?;
-    codec::decode(order).map_err(|error| damage_error(&error.to_string()))
+    let (_, order) = record.ok_or_else(|| corruption_error("an order does not match its checksum"))?;
+    codec::decode(order).map_err(|error| corruption_error(&error.to_string()))
 }
 
-pub(super) fn damage_error(reason: &str) -> io::Error {
+pub(super) fn corruption_error(reason: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason)
 }

@@ -65,15 +65,15 @@ pub(super) struct IndexEntryBuilder {
 }
 
 impl IndexEntryBuilder {
-    pub(super) fn entries(&self, number: u64, content: &FileOrders) -> BTreeSet<IndexEntry> {
+    pub(super) fn entries(&self, file_number: u64, content: &FileOrders) -> BTreeSet<IndexEntry> {
         let orders =
             (0..=u16::MAX).zip(content).filter_map(|(position, order)| Some((position, order.as_ref()?)));
         let keys = orders
             .flat_map(|(position, order)| OrderKey::all_for_order(order).map(move |key| (key, position)));
-        keys.map(|(key, position)| self.entry(&key, number, position)).collect()
+        keys.map(|(key, position)| self.entry(&key, file_number, position)).collect()
     }
 
-    fn entry(&self, key: &OrderKey, number: u64, position: u16) -> IndexEntry {
+    fn entry(&self, key: &OrderKey, file_number: u64, position: u16) -> IndexEntry {
         // An id's hash starts with its timestamp, which keeps the entries of one file on few database pages.
         let hash_id = |millis: u64, random: u64| (millis << 20 | random & 0xf_ffff).to_be_bytes();
         let hash_text = |text: &str| {
@@ -87,8 +87,13 @@ impl IndexEntryBuilder {
             OrderKey::Payment(id) => (3, hash_id(id.timestamp_ms(), id.random_bits())),
             OrderKey::Refund(id) => (4, hash_id(id.timestamp_ms(), id.random_bits())),
         };
-        let parts: [&[u8]; 5] =
-            [&self.shard.0.to_be_bytes(), &[kind], &hash, &number.to_be_bytes(), &position.to_be_bytes()];
+        let parts: [&[u8]; 5] = [
+            &self.shard.0.to_be_bytes(),
+            &[kind],
+            &hash,
+            &file_number.to_be_bytes(),
+            &position.to_be_bytes(),
+        ];
         parts.concat().try_into().expect("the parts have 21 bytes")
     }
 }
@@ -162,7 +167,7 @@ impl ArchiveIndex {
                 self.disk.create_dir(&self.dir)?;
                 let path = self.dir.join(FILE_NAME);
                 load(&|| builder.create(&path)).or_else(|error| {
-                    if is_damage(&error) {
+                    if is_corruption(&error) {
                         warn!(path = %path.display(), %error, "rebuilding the damaged archive index");
                         self.disk.remove(&path)?;
                         return load(&|| builder.create(&path));
@@ -325,7 +330,7 @@ fn catch_redb_panic<T>(work: impl FnOnce() -> Result<T, redb::Error>) -> Result<
 }
 
 /// Returns whether the file's content caused `error`, as opposed to a full disk or missing permission.
-fn is_damage(error: &redb::Error) -> bool {
+fn is_corruption(error: &redb::Error) -> bool {
     match error {
         redb::Error::Io(error) => {
             matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof)

@@ -20,7 +20,7 @@ use tracing::{debug, warn};
 
 use super::format::{self, FileOrders};
 use super::index::{ArchiveIndex, IndexEntryBuilder, IndexUpdate};
-use super::{Archive, ArchiveContext, ArchiveView, ShardArchive, calls, lock, requests};
+use super::{Archive, ArchiveContext, ArchiveView, ShardArchive, lock, peer_calls, requests};
 use crate::replica::Replica;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -82,12 +82,12 @@ pub(super) async fn run(context: &ArchiveContext) {
     let mut is_reader_waiting = false;
     loop {
         let mut has_more = false;
-        for replica in context.replicas.all() {
-            let progress = shards.entry(replica.shard).or_insert_with(|| MaintenanceState::new(&replica));
-            if progress.replica.as_ptr() != Arc::as_ptr(&replica) {
-                *progress = MaintenanceState::new(&replica);
+        for replica in context.replicas.open_replicas() {
+            let state = shards.entry(replica.shard).or_insert_with(|| MaintenanceState::new(&replica));
+            if state.replica.as_ptr() != Arc::as_ptr(&replica) {
+                *state = MaintenanceState::new(&replica);
             }
-            let round = maintain(context, &replica, progress, is_reader_waiting);
+            let round = maintain(context, &replica, state, is_reader_waiting);
             has_more |= replica.while_open(round).await == Some(true);
         }
         if has_more {
@@ -106,27 +106,27 @@ pub(super) async fn run(context: &ArchiveContext) {
 async fn maintain(
     context: &ArchiveContext,
     replica: &Replica,
-    progress: &mut MaintenanceState,
+    state: &mut MaintenanceState,
     is_reader_waiting: bool,
 ) -> bool {
     let shard = context.archive.shard(replica.shard);
     let applied = replica.raft.metrics().borrow_watched().last_applied.map_or(0, |last| last.index);
     // A read that fails can close the index. If a read is waiting, run a round, which reopens the index.
-    let needs_index = is_reader_waiting && progress.generation > 0;
-    if shard.files.take_changed() || needs_index || progress.idle_at_index != Some(applied) {
-        progress.idle_at_index = None;
+    let needs_index = is_reader_waiting && state.generation > 0;
+    if shard.files.take_changed() || needs_index || state.idle_at_index != Some(applied) {
+        state.idle_at_index = None;
     }
     let mut has_more = false;
-    if progress.idle_at_index.is_none() && Instant::now() >= progress.retry_at {
-        let result = sync_with_manifest(context, replica, progress).await;
+    if state.idle_at_index.is_none() && Instant::now() >= state.retry_at {
+        let result = sync_with_manifest(context, replica, state).await;
         shard.maintenance_outage.record(shard.id, "updating the archive", &result);
         match result {
-            Ok(true) => progress.idle_at_index = Some(applied),
+            Ok(true) => state.idle_at_index = Some(applied),
             Ok(false) => has_more = true,
-            Err(_) => progress.retry_at = Instant::now() + POLL_INTERVAL,
+            Err(_) => state.retry_at = Instant::now() + POLL_INTERVAL,
         }
     }
-    snapshot_if_due(replica, progress).await;
+    snapshot_if_due(replica, state).await;
     has_more
 }
 
@@ -134,10 +134,10 @@ async fn maintain(
 async fn sync_with_manifest(
     context: &ArchiveContext,
     replica: &Replica,
-    progress: &mut MaintenanceState,
+    state: &mut MaintenanceState,
 ) -> io::Result<bool> {
     let inspection = replica.inbox.inspect(|core| {
-        let (engine, applied) = (core.engine(), core.applied().map_or(0, |applied| applied.index));
+        let (engine, applied) = (core.engine(), core.last_applied().map_or(0, |applied| applied.index));
         Some((engine.archive_manifest().clone(), *engine.secret()?, applied, engine.order_count()))
     });
     let Some((manifest, secret, applied, order_count)) = inspection.await.flatten() else { return Ok(true) };
@@ -145,12 +145,11 @@ async fn sync_with_manifest(
     if generation == 0 {
         return Ok(true);
     }
-    progress.order_count = order_count;
-    if std::mem::replace(&mut progress.generation, generation) != generation {
+    state.order_count = order_count;
+    if std::mem::replace(&mut state.generation, generation) != generation {
         let now = Instant::now();
-        let first_change_at =
-            progress.pending_snapshot.as_ref().map_or(now, |pending| pending.first_change_at);
-        progress.pending_snapshot =
+        let first_change_at = state.pending_snapshot.as_ref().map_or(now, |pending| pending.first_change_at);
+        state.pending_snapshot =
             Some(PendingSnapshot { log_index: applied, first_change_at, last_change_at: now });
     }
     let builder = *shard.entry_builder.get_or_init(|| IndexEntryBuilder { shard: shard.id, secret });
@@ -163,8 +162,9 @@ async fn sync_with_manifest(
         let updated = update_index_and_delete_obsolete_files(shard, index, builder, &manifest);
         let bytes = shard.files.total_bytes();
         let mut stats = lock(&shard.stats);
-        stats.orders = manifest.files().map(|file| file.totals.order_count(None)).sum();
-        stats.missing_files = manifest.files().filter(|file| !shard.files.has_intact(file.id)).count() as u64;
+        stats.order_count = manifest.files().map(|file| file.totals.order_count(None)).sum();
+        stats.missing_file_count =
+            manifest.files().filter(|file| !shard.files.has_intact(file.id)).count() as u64;
         stats.bytes = bytes;
         updated
     });
@@ -186,7 +186,7 @@ async fn fetch_missing_files(
     let members = replica.membership.get();
     let mut sources: Vec<NodeId> =
         context.peers.connected_nodes().into_iter().filter(|&node| members.contains(node)).collect();
-    let (mut fetched_count, mut lost) = (0, None);
+    let (mut fetched_count, mut lost_file_id) = (0, None);
     for file in manifest.files().filter(|file| !shard.files.has_intact(file.id)) {
         if fetched_count == FILES_PER_ROUND {
             return Ok(false);
@@ -194,25 +194,26 @@ async fn fetch_missing_files(
         if recover_or_fetch_file(context, shard.id, file, &mut sources).await? {
             fetched_count += 1;
         } else {
-            lost = Some(file.id);
+            lost_file_id = Some(file.id);
         }
     }
-    let Some(lost) = lost else { return Ok(true) };
+    let Some(lost_file_id) = lost_file_id else { return Ok(true) };
     // A replica that is behind can list a file that the other replicas have already replaced. In that case,
     // retry later instead of reporting the file as lost.
     let metrics = replica.raft.metrics().borrow_watched().clone();
     let is_behind = metrics.current_leader.is_none()
         || metrics.last_applied.map(|last| last.index) < metrics.last_log_index;
-    let current = calls::archive_view(replica).await;
-    let is_listed =
-        current.is_some_and(|view| view.manifest.file(lost.number).is_some_and(|file| file.id == lost));
+    let current = peer_calls::archive_view(replica).await;
+    let is_listed = current.is_some_and(|view| {
+        view.manifest.file(lost_file_id.number).is_some_and(|file| file.id == lost_file_id)
+    });
     if !is_listed || (is_behind && !shard.maintenance_outage.is_ongoing()) {
         sleep(POLL_INTERVAL / 10).await;
         return Ok(false);
     }
     Err(io::Error::other(format!(
         "no reachable node has a good copy of {}; start the other nodes, or copy the file from a backup",
-        format::file_name(lost)
+        format::file_name(lost_file_id)
     )))
 }
 
@@ -225,11 +226,16 @@ async fn recover_or_fetch_file(
     sources: &mut Vec<NodeId>,
 ) -> io::Result<bool> {
     let local = Arc::clone(file);
-    if context.archive.run_blocking(shard, move |shard, _| shard.files.recover(&local)).await.is_ok() {
+    if context
+        .archive
+        .run_blocking(shard, move |shard, _| shard.files.rewrite_if_intact(&local))
+        .await
+        .is_ok()
+    {
         return Ok(true);
     }
     for node in sources.clone() {
-        match calls::fetch_file(&context.peers, node, shard, file.id).await {
+        match peer_calls::fetch_file(&context.peers, node, shard, file.id).await {
             Ok(bytes) => {
                 let file = Arc::clone(file);
                 let stored = context.archive.run_blocking(shard, move |shard, _| {
@@ -321,17 +327,17 @@ fn update_index(
 
 /// Requests a Raft snapshot after the archive has changed. Without a new snapshot, a restart would load and
 /// archive the same orders again, and the old snapshot would keep the personal data of erased buyers.
-async fn snapshot_if_due(replica: &Replica, progress: &mut MaintenanceState) {
-    let Some(pending) = &progress.pending_snapshot else { return };
+async fn snapshot_if_due(replica: &Replica, state: &mut MaintenanceState) {
+    let Some(pending) = &state.pending_snapshot else { return };
     if replica.raft.metrics().borrow_watched().snapshot.is_some_and(|last| last.index >= pending.log_index) {
-        progress.pending_snapshot = None;
+        state.pending_snapshot = None;
         return;
     }
     let due_at =
         (pending.last_change_at + SNAPSHOT_DEBOUNCE).min(pending.first_change_at + SNAPSHOT_DELAY_MAX);
-    if Instant::now() >= due_at.max(progress.next_snapshot_at) {
-        let order_count = u32::try_from(progress.order_count).unwrap_or(u32::MAX);
-        progress.next_snapshot_at =
+    if Instant::now() >= due_at.max(state.next_snapshot_at) {
+        let order_count = u32::try_from(state.order_count).unwrap_or(u32::MAX);
+        state.next_snapshot_at =
             Instant::now() + 2 * SNAPSHOT_DEBOUNCE + SNAPSHOT_INTERVAL_PER_ORDER * order_count;
         // This fails only while the shard is shutting down.
         drop(replica.raft.trigger().snapshot().await);
@@ -343,8 +349,8 @@ async fn snapshot_if_due(replica: &Replica, progress: &mut MaintenanceState) {
 pub(super) async fn scrub(context: &ArchiveContext) {
     loop {
         sleep(SCRUB_INTERVAL).await;
-        for replica in context.replicas.all() {
-            if lock(&context.archive.shard(replica.shard).stats).orders > 0 {
+        for replica in context.replicas.open_replicas() {
+            if lock(&context.archive.shard(replica.shard).stats).order_count > 0 {
                 replica.while_open(scrub_next_file(context, &replica)).await;
                 sleep(SCRUB_INTERVAL).await;
             }
@@ -353,7 +359,7 @@ pub(super) async fn scrub(context: &ArchiveContext) {
 }
 
 async fn scrub_next_file(context: &ArchiveContext, replica: &Replica) -> Option<()> {
-    let (view, shard) = (calls::archive_view(replica).await?, replica.shard);
+    let (view, shard) = (peer_calls::archive_view(replica).await?, replica.shard);
     let file = files_to_verify(context.archive.shard(shard), &view).into_iter().next()?;
     let content = verify_file(&context.archive, shard, &file).await.ok()?;
     let unfinished = context.archive.run_blocking(shard, move |shard, index| {
@@ -374,7 +380,7 @@ async fn scrub_next_file(context: &ArchiveContext, replica: &Replica) -> Option<
 
 /// Returns all files in round-robin order, starting after the file that was verified last.
 pub(super) fn files_to_verify(shard: &ShardArchive, view: &ArchiveView) -> Vec<Arc<ArchiveFile>> {
-    let next = shard.next_to_verify.load(Ordering::Relaxed);
+    let next = shard.next_file_to_verify.load(Ordering::Relaxed);
     let mut files: Vec<_> = view.manifest.files().cloned().collect();
     files.sort_by_key(|file| file.id.number < next);
     files
@@ -386,7 +392,7 @@ pub(super) async fn verify_file(
     shard: ShardId,
     file: &Arc<ArchiveFile>,
 ) -> io::Result<FileOrders> {
-    archive.shard(shard).next_to_verify.store(file.id.number + 1, Ordering::Relaxed);
+    archive.shard(shard).next_file_to_verify.store(file.id.number + 1, Ordering::Relaxed);
     let file = Arc::clone(file);
     archive.run_blocking(shard, move |shard, _| shard.files.read_orders(&file)).await
 }

@@ -8,10 +8,10 @@
 //! rewrites the file without that order.
 
 mod archiver;
-mod calls;
 mod format;
 mod index;
 mod maintenance;
+mod peer_calls;
 mod read;
 mod requests;
 mod store;
@@ -60,10 +60,10 @@ pub enum IndexStorage {
 /// The state of one shard's archive on this node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ArchiveStats {
-    pub orders: u64,
+    pub order_count: u64,
     pub bytes: u64,
     /// The number of files in the shard's manifest that are missing or damaged on this node.
-    pub missing_files: u64,
+    pub missing_file_count: u64,
     /// Whether the latest attempt to write or index a file failed.
     pub is_failing: bool,
 }
@@ -102,7 +102,7 @@ struct ShardArchive {
     /// Whether a file still contains orders that were moved back into memory, and so needs a rewrite.
     needs_rewrite: AtomicBool,
     /// The number of the next file to check for damage. Files are checked in rotation.
-    next_to_verify: AtomicU64,
+    next_file_to_verify: AtomicU64,
     stats: Mutex<ArchiveStats>,
     archiver_outage: OutageTracker,
     maintenance_outage: OutageTracker,
@@ -144,8 +144,8 @@ impl Archive {
     pub(crate) fn open(
         disk: Arc<dyn Disk>,
         data_dir: &Path,
-        shards: u16,
-        index: IndexStorage,
+        shard_count: u16,
+        index_storage: IndexStorage,
     ) -> io::Result<Archive> {
         let open_shard = |id| {
             let files = ArchiveFileStore::new(Arc::clone(&disk), data_dir, id);
@@ -156,15 +156,15 @@ impl Archive {
                 entry_builder: OnceLock::new(),
                 synced_generation: watch::Sender::new(0),
                 needs_rewrite: AtomicBool::new(false),
-                next_to_verify: AtomicU64::new(0),
+                next_file_to_verify: AtomicU64::new(0),
                 stats: Mutex::default(),
                 archiver_outage: OutageTracker::default(),
                 maintenance_outage: OutageTracker::default(),
             })
         };
         Ok(Archive {
-            shards: (0..shards).map(ShardId).map(open_shard).collect::<io::Result<_>>()?,
-            index: Arc::new(ArchiveIndex::new(disk, data_dir, index)),
+            shards: (0..shard_count).map(ShardId).map(open_shard).collect::<io::Result<_>>()?,
+            index: Arc::new(ArchiveIndex::new(disk, data_dir, index_storage)),
             maintenance_wakeup: Arc::default(),
             reader_permits: Arc::new(Semaphore::new(READERS_MAX)),
         })

@@ -160,7 +160,7 @@ impl ShardArchive {
             let reader = self.files.open_reader(file)?;
             for position in positions.into_iter().filter(|&position| is_archived(file, &reader, position)) {
                 let order = reader.read(position)?;
-                if OrderKey::all_for_order(&order).any(|own| own == *key) {
+                if OrderKey::all_for_order(&order).any(|order_key| order_key == *key) {
                     matching_orders.push(view.restore_command(file, position, order));
                 }
                 if matching_orders.len() == limit {
@@ -182,8 +182,9 @@ impl ShardArchive {
         let mut files: Vec<(&Arc<ArchiveFile>, Option<Vec<u16>>)> = match query.index_key() {
             Some(key) => {
                 let candidates = self.candidate_positions(index, view, &key)?.into_iter();
-                let listed = |(number, positions)| Some((view.manifest.file(number)?, Some(positions)));
-                candidates.filter_map(listed).collect()
+                let file_with_positions =
+                    |(number, positions)| Some((view.manifest.file(number)?, Some(positions)));
+                candidates.filter_map(file_with_positions).collect()
             }
             None => view.manifest.files().map(|file| (file, None)).collect(),
         };
@@ -240,7 +241,7 @@ fn positions_after<'a>(
 }
 
 impl Node {
-    /// Merges archived orders into `live`, a page of the orders in memory. `live` and `views` must have been
+    /// Merges archived orders into `in_memory_page`, a page of the orders in memory. `in_memory_page` and `views` must have been
     /// read from the same state of each shard.
     pub async fn merge_archived_orders(
         &self,
@@ -248,11 +249,11 @@ impl Node {
         filter: &ListFilter<OrderStatus>,
         after: Option<ListCursor>,
         limit: usize,
-        live: ListPage<OrderView>,
+        in_memory_page: ListPage<OrderView>,
     ) -> Result<ListPage<OrderView>, ArchiveUnavailable> {
         // Read one extra order to learn whether another page follows.
         let query = ListQuery { filter: filter.clone(), after, limit: limit.saturating_add(1) };
-        let mut merged_orders = live.items;
+        let mut merged_orders = in_memory_page.items;
         for view in views.iter().filter(|view| view.manifest.files().any(|file| query.may_match(file))) {
             let query = query.clone();
             let merge = move |shard: &ShardArchive, index: &ArchiveIndex, view: &ArchiveView| {
@@ -261,7 +262,7 @@ impl Node {
             };
             merged_orders = self.archive.read_with_retry(view, merge).await?;
         }
-        let has_more = live.has_more || merged_orders.len() > limit;
+        let has_more = in_memory_page.has_more || merged_orders.len() > limit;
         merged_orders.truncate(limit);
         Ok(ListPage { items: merged_orders, has_more })
     }

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tracing::debug;
 
 use super::index::OrderKey;
-use super::{ArchiveView, calls};
+use super::{ArchiveView, peer_calls};
 use crate::Node;
 use crate::remote_reads::RemoteRead;
 use crate::route::Router;
@@ -121,7 +121,7 @@ impl Node {
         let mut result =
             timeout_at(deadline + DEADLINE_MARGIN, request).await.or(Err(SubmitError::OutcomeUnknown))??;
 
-        let mut refused_in_memory_at = None;
+        let mut previous_generation = None;
         while result == NOT_FOUND {
             let lookup = self.locate_order_linearizably(shard, target, deadline);
             let located = timeout_at(deadline - DEADLINE_MARGIN, lookup).await;
@@ -139,7 +139,7 @@ impl Node {
                     // If the archive has not changed since the previous lookup, the order was in memory
                     // throughout the last attempt. Archiving then did not cause the refusal, so the refusal
                     // is final.
-                    if refused_in_memory_at.replace(generation) == Some(generation) {
+                    if previous_generation.replace(generation) == Some(generation) {
                         break;
                     }
                 }
@@ -212,7 +212,9 @@ impl Node {
         // leader's version. If the leader's is newer, wait for this replica to catch up.
         while self.runs_initial_state_machine(shard) {
             let slot = self.replicas.slot(shard).ok_or(SubmitError::Unavailable)?;
-            if calls::leader_runs_initial_state_machine(slot, self.config.node, &self.peers, deadline).await {
+            if peer_calls::leader_runs_initial_state_machine(slot, self.config.node, &self.peers, deadline)
+                .await
+            {
                 return Ok(0);
             }
             if Instant::now() >= deadline {

@@ -24,13 +24,13 @@ pub(super) struct ArchiveFileStore {
     files: Mutex<BTreeMap<ArchiveFileId, StoredFile>>,
     /// Allows only one change to the directory at a time.
     write_lock: Mutex<()>,
-    is_changed: AtomicBool,
+    has_changed_files: AtomicBool,
 }
 
 #[derive(Clone, Copy, Default)]
 struct StoredFile {
     /// The file's size. It is measured on first use, so that startup need not open any file.
-    bytes: Option<u64>,
+    size_bytes: Option<u64>,
     /// A damaged file stays on disk until a good copy replaces it, because most of its orders are readable.
     is_damaged: bool,
 }
@@ -52,7 +52,7 @@ impl ArchiveFileStore {
             dir,
             files: Mutex::default(),
             write_lock: Mutex::default(),
-            is_changed: true.into(),
+            has_changed_files: true.into(),
         }
     }
 
@@ -82,19 +82,19 @@ impl ArchiveFileStore {
 
     /// Returns whether a file was written or found damaged since the last call.
     pub(super) fn take_changed(&self) -> bool {
-        self.is_changed.swap(false, Ordering::AcqRel)
+        self.has_changed_files.swap(false, Ordering::AcqRel)
     }
 
     /// Returns the size of all files. Blocks to measure the files that [`ArchiveFileStore::load`] found.
     pub(super) fn total_bytes(&self) -> u64 {
         let is_unmeasured =
-            |id: &ArchiveFileId| lock(&self.files).get(id).is_some_and(|file| file.bytes.is_none());
+            |id: &ArchiveFileId| lock(&self.files).get(id).is_some_and(|file| file.size_bytes.is_none());
         for id in self.ids().into_iter().filter(is_unmeasured) {
             let bytes =
                 self.mark_damaged_on_error(id, self.disk.open(&self.path(id)).and_then(|file| file.len()));
-            lock(&self.files).entry(id).and_modify(|file| file.bytes = Some(bytes.unwrap_or(0)));
+            lock(&self.files).entry(id).and_modify(|file| file.size_bytes = Some(bytes.unwrap_or(0)));
         }
-        lock(&self.files).values().filter_map(|file| file.bytes).sum()
+        lock(&self.files).values().filter_map(|file| file.size_bytes).sum()
     }
 
     /// Verifies the checksum and stores the file durably.
@@ -110,9 +110,9 @@ impl ArchiveFileStore {
             self.disk.rename(&temp_path, &self.path(id))?;
             // Register the file as damaged until the directory is synced. If the sync fails, the file then
             // does not count as intact, but is still deleted once it is obsolete.
-            self.insert(id, StoredFile { bytes: Some(bytes.len() as u64), is_damaged: true });
+            self.insert(id, StoredFile { size_bytes: Some(bytes.len() as u64), is_damaged: true });
             self.disk.sync_dir(&self.dir)?;
-            self.insert(id, StoredFile { bytes: Some(bytes.len() as u64), is_damaged: false });
+            self.insert(id, StoredFile { size_bytes: Some(bytes.len() as u64), is_damaged: false });
             Ok(())
         };
         write().map_err(|error| {
@@ -151,7 +151,7 @@ impl ArchiveFileStore {
 
     /// Stores a file again from its local copy, if that copy is intact. This repairs a file that was marked
     /// as damaged only because a read or sync failed.
-    pub(super) fn recover(&self, file: &ArchiveFile) -> io::Result<()> {
+    pub(super) fn rewrite_if_intact(&self, file: &ArchiveFile) -> io::Result<()> {
         let bytes = self.read_unverified(file.id)?;
         format::decode(file, &bytes)?;
         self.write(file.id, &bytes)
@@ -160,7 +160,7 @@ impl ArchiveFileStore {
     pub(super) fn open_reader(&self, file: &ArchiveFile) -> io::Result<OrderReader<'_>> {
         let open = || {
             let handle = self.disk.open(&self.path(file.id))?;
-            let table = read_range(&*handle, 0..format::table_bytes(file.position_count.into()))?;
+            let table = read_range(&*handle, 0..format::table_size_bytes(file.position_count.into()))?;
             Ok(OrderReader { store: self, id: file.id, handle, record_ranges: format::decode_table(&table)? })
         };
         self.mark_damaged_on_error(file.id, open())
@@ -169,12 +169,12 @@ impl ArchiveFileStore {
     fn read_unverified(&self, id: ArchiveFileId) -> io::Result<Vec<u8>> {
         let file = self.disk.open(&self.path(id))?;
         let len = usize::try_from(file.len()?).ok().filter(|&len| len <= FILE_BYTES_MAX);
-        read_range(&*file, 0..len.ok_or_else(|| format::damage_error("the file is too long"))?)
+        read_range(&*file, 0..len.ok_or_else(|| format::corruption_error("the file is too long"))?)
     }
 
     fn insert(&self, id: ArchiveFileId, file: StoredFile) {
         lock(&self.files).insert(id, file);
-        self.is_changed.store(true, Ordering::Release);
+        self.has_changed_files.store(true, Ordering::Release);
     }
 
     /// Marks the file as damaged if `read` is an error, so that a good copy is fetched from another node.
@@ -183,7 +183,7 @@ impl ArchiveFileStore {
             let error = self.with_error_context("read", id, &error);
             if let Some(file) = lock(&self.files).get_mut(&id).filter(|file| !file.is_damaged) {
                 file.is_damaged = true;
-                self.is_changed.store(true, Ordering::Release);
+                self.has_changed_files.store(true, Ordering::Release);
                 warn!("an archive file is damaged and will be fetched from another node: {error}");
             }
             error

@@ -106,9 +106,9 @@ fn every_changed_bit_and_truncation_is_detected() {
 /// Corrupts one byte of an archive file's leading table, or of an order record. Recomputes the checksum so
 /// that the corrupt data reaches the decoder.
 #[test]
-fn random_tables_and_records_do_not_panic() {
+fn decoding_corrupt_tables_and_records_does_not_panic() {
     let Fixture { orders, bytes, .. } = Fixture::new();
-    let table_end = format::table_bytes(orders.len()) - 4;
+    let table_end = format::table_size_bytes(orders.len()) - 4;
     for seed in 0..5_000_u32 {
         let [offset, value, ..] = format::checksum(&seed.to_le_bytes());
         let mut file = bytes.clone();
@@ -139,11 +139,11 @@ fn restore_accepts_only_a_file_that_matches_the_manifest() {
 }
 
 #[test]
-fn rewrite_removes_the_old_file_and_its_entries() {
+fn rewriting_a_file_removes_its_old_version_and_index_entries() {
     let (mut fixture, dir) = (Fixture::new(), tempfile::tempdir().expect("a directory"));
     let archive = Archive::open(Arc::new(RealDisk), dir.path(), 1, IndexStorage::Memory).expect("opens");
     let (shard, index) = (archive.shard(SHARD), &*archive.index);
-    let sync = |state: &Shard| {
+    let update_index = |state: &Shard| {
         maintenance::update_index_and_delete_obsolete_files(
             shard,
             index,
@@ -159,7 +159,7 @@ fn rewrite_removes_the_old_file_and_its_entries() {
         index.find(ENTRY_BUILDER, &old_manifest, &restored).is_err(),
         "an incomplete index gives no answer"
     );
-    assert!(sync(&fixture.shard).expect("indexed"));
+    assert!(update_index(&fixture.shard).expect("indexed"));
     assert_eq!(
         index.find(ENTRY_BUILDER, &old_manifest, &restored).expect("covered"),
         PositionsByFile::from([(0, vec![1])])
@@ -170,11 +170,11 @@ fn rewrite_removes_the_old_file_and_its_entries() {
     let bytes = format::encode([Some(&fixture.orders[0]), None, Some(&fixture.orders[2])].into_iter());
     let new_id = ArchiveFileId { number: 0, version: 2, checksum: format::checksum(&bytes) };
     shard.files.write(new_id, &bytes).expect("written");
-    sync(&fixture.shard).expect("nothing to do");
+    update_index(&fixture.shard).expect("nothing to do");
     assert_eq!(shard.files.ids(), [old_id, new_id], "a file that may still be listed is kept");
 
     apply(&mut fixture.shard, TWO_DAYS, Command::RewriteArchiveFile(new_id));
-    assert!(sync(&fixture.shard).expect("updated"));
+    assert!(update_index(&fixture.shard).expect("updated"));
     assert_eq!(shard.files.ids(), [new_id]);
     let find = |key| index.find(ENTRY_BUILDER, fixture.shard.archive_manifest(), key).expect("covered");
     assert_eq!(
@@ -208,7 +208,7 @@ async fn removed_shard_leaves_no_files_or_entries() {
         "coverage"
     );
     let no_files = Shard::new(SHARD);
-    let entries = builders
+    let entry_counts = builders
         .map(|builder| index.find(builder, no_files.archive_manifest(), &key).expect("covered").len());
-    assert_eq!(entries, [0, 1]);
+    assert_eq!(entry_counts, [0, 1]);
 }

@@ -9,8 +9,8 @@ use engine::{ShardId, codec};
 use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use raft::data_dir::DivergenceMarker;
+use raft::fatal_exit;
 use raft::peer::{PeerPool, Refusal};
-use raft::process;
 use raft::types::NodeId;
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
@@ -88,7 +88,7 @@ async fn fetch_hashes(
     Some((node, codec::decode(&response).ok()?))
 }
 
-pub(crate) async fn handle_request(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
+pub(crate) async fn handle_hashes_request(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
     let indexes: Vec<u64> = codec::decode(body).map_err(Refusal::failed)?;
     if indexes.len() > HASHES_PER_REQUEST_MAX {
         return Err(Refusal::failed("too many hashes requested"));
@@ -116,14 +116,14 @@ fn handle_comparison(
              quorum has {quorum_hash:016x}"
         );
         marker.write(&message);
-        process::exit_with_error(&format!(
+        fatal_exit::exit_with_error(&format!(
             "{message}; exiting, the cluster continues without this node: keep {} for investigation and \
              replace the node",
             marker.dir().display()
         ));
     }
     let mismatch_count = comparison.mismatched_nodes(own_id).count();
-    replica.stats.record_comparison(comparison.index, mismatch_count);
+    replica.stats.record_state_comparison(comparison.index, mismatch_count);
     if mismatch_count == 0 {
         if logged_at.take().is_some() {
             info!(%shard, "replicas agree again {comparison}");

@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn newest_informative_index_wins() {
+    fn verdict_comes_from_newest_comparable_index() {
         let result = verdict(1, &[(9, 7), (8, 6)], &[(2, &[(9, 1), (8, 6)])]);
         assert_eq!(result, Some((9, HashVerdict::NoQuorum)), "an older match is ignored");
         let result = verdict(1, &[(9, 7), (8, 1)], &[(2, &[(9, 7)]), (3, &[(8, 2)])]);

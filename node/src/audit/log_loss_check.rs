@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use engine::codec;
 use raft::data_dir::DivergenceMarker;
+use raft::fatal_exit;
 use raft::peer::PeerPool;
-use raft::process;
 use raft::types::Vote;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -44,7 +44,7 @@ impl LogLoss {
 
 /// Checks every shard led by another node until `stop` is cancelled, with one small call per shard each
 /// second. If entries are missing, writes `marker` to prevent the node from starting again, and exits.
-pub(crate) async fn run(
+pub(crate) async fn run_log_loss_checks(
     replicas: Replicas,
     peers: PeerPool,
     marker: DivergenceMarker,
@@ -108,7 +108,7 @@ fn exit_on_loss(replica: &Replica, loss: LogLoss, marker: &DivergenceMarker) -> 
         leader_term.node
     );
     marker.write(&message);
-    process::exit_with_error(&format!(
+    fatal_exit::exit_with_error(&format!(
         "{message}; exiting, the cluster continues without this node: replace the node"
     ));
 }

@@ -106,8 +106,8 @@ impl AuditPageCache {
 /// overflow a frame, because the number of currencies is bounded.
 fn page_len(products: &[ProductAudit]) -> usize {
     let rows = products.iter().scan(0, |rows, product| {
-        let lanes = product.lane.0.as_ref().map_or(0, |lane| lane.links.len());
-        *rows += 1 + product.payments.totals.len() + lanes.div_ceil(2);
+        let lane_count = product.lane.0.as_ref().map_or(0, |lane| lane.links.len());
+        *rows += 1 + product.payments.totals.len() + lane_count.div_ceil(2);
         Some(*rows)
     });
     rows.take_while(|&rows| rows <= ROWS_PER_PAGE).count().max(products.len().min(1))
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn full_shard_fits_default_frames() {
+    fn pages_of_full_shard_audit_fit_default_frame_size() {
         let frame_bytes_max = raft::peer::Options::new("test", 1).frame_bytes_max;
         let cache = AuditPageCache::default();
         let all_products: Vec<ProductAudit> = (0..PRODUCTS_PER_SHARD).map(largest_product_audit).collect();
@@ -189,14 +189,14 @@ mod tests {
         let mut products = all_products.clone();
         let continuation = cache.truncate_to_first_page(&mut products).expect("paginated");
         assert!(codec::encode(&products).len() < frame_bytes_max / 2);
-        let mut pages = 0;
+        let mut page_count = 0;
         while let Some(request) = continuation.next_page(&products) {
-            pages += 1;
+            page_count += 1;
             let page = cache.page(request).expect("cached");
             assert!(codec::encode(&page).len() < frame_bytes_max / 2);
             assert!(continuation.append_page(&mut products, page));
         }
-        assert!(pages == 8 && products == all_products, "{pages} pages");
+        assert!(page_count == 8 && products == all_products, "{page_count} pages");
     }
 
     #[test]

@@ -88,15 +88,15 @@ impl Node {
             self.cluster_view.members(shard).nodes().filter(|&node| node != self.config.node).collect();
         let requests =
             peer_ids.into_iter().map(|node| fetch_report(&self.peers, node, shard, &request, deadline));
-        let own = async { local_report(&*self.replicas.get(shard)?, request.clone()).await };
-        let (own_report, peer_reports) = tokio::join!(own, join_all(requests));
+        let own_report_future = async { local_report(&*self.replicas.get(shard)?, request.clone()).await };
+        let (own_report, peer_reports) = tokio::join!(own_report_future, join_all(requests));
         own_report.into_iter().chain(peer_reports.into_iter().flatten()).collect()
     }
 }
 
 pub(crate) async fn local_report(replica: &Replica, request: ReportRequest) -> Option<ReplicaReport> {
     let metrics = replica.raft.metrics().borrow_watched().clone();
-    let index = |log_id: Option<LogId>| log_id.map_or(0, |log_id| log_id.index);
+    let index_or_zero = |log_id: Option<LogId>| log_id.map_or(0, |log_id| log_id.index);
     let audit = if request.include_audit { Some(run_audit(replica, request.product).await?) } else { None };
     Some(ReplicaReport {
         node: metrics.id,
@@ -105,7 +105,7 @@ pub(crate) async fn local_report(replica: &Replica, request: ReportRequest) -> O
         term: metrics.current_term,
         last_log_index: metrics.last_log_index.unwrap_or(0),
         applied_index: replica.stats.applied_index(),
-        snapshot_index: index(metrics.snapshot),
+        snapshot_index: index_or_zero(metrics.snapshot),
         audit,
     })
 }
@@ -178,7 +178,7 @@ async fn run_audit(replica: &Replica, product: Option<ProductId>) -> Option<Audi
 /// Returns the applied index, the recent state hashes and a copy-on-write snapshot of the state to audit.
 async fn snapshot_state(replica: &Replica) -> Option<(u64, Vec<(u64, u64)>, StateSnapshot)> {
     let inspection = replica.inbox.inspect(|core| {
-        let index = core.applied().map_or(0, |applied| applied.index);
+        let index = core.last_applied().map_or(0, |applied| applied.index);
         (index, core.hash_history().recent().collect(), core.engine().snapshot())
     });
     inspection.await

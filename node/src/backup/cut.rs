@@ -76,8 +76,8 @@ impl Node {
         // sent.
         let mut result: Result<(), String> = join_all(pauses).await.into_iter().collect();
         if result.is_ok() {
-            let request_snapshot = |(&shard, capture): (&ShardId, &CutSnapshotId)| {
-                send(capture.node, shard, ExportRequest::TakeCutSnapshot { id }, deadline)
+            let request_snapshot = |(&shard, snapshot_id): (&ShardId, &CutSnapshotId)| {
+                send(snapshot_id.node, shard, ExportRequest::TakeCutSnapshot { id }, deadline)
             };
             let requests: Vec<_> = snapshot_ids.iter().map(request_snapshot).collect();
             result = try_join_all(requests).await.map(drop);

@@ -23,7 +23,7 @@ const CHUNK_TIMEOUT: Duration = Duration::from_secs(20);
 /// A snapshot file as a stream. The code that reads the stream must verify the file's checksums.
 pub struct SnapshotDownload {
     /// The last log index that the snapshot includes.
-    pub index: u64,
+    pub last_log_index: u64,
     pub size_bytes: u64,
     pub content: BoxStream<'static, io::Result<Bytes>>,
 }
@@ -44,8 +44,9 @@ impl Node {
             return Ok(self.stream_from_node(shard, &opened));
         }
         let file = self.take_backup_snapshot(shard, deadline).await?;
-        let (index, size_bytes) = (file.meta().last_log_id.map_or(0, |last| last.index), file.file_bytes());
-        Ok(download_in_chunks(index, size_bytes, move |offset| read_chunk(file.clone(), offset)))
+        let (last_log_index, size_bytes) =
+            (file.meta().last_log_id.map_or(0, |last| last.index), file.file_bytes());
+        Ok(download_in_chunks(last_log_index, size_bytes, move |offset| read_chunk(file.clone(), offset)))
     }
 
     /// Streams the snapshot of `shard` from a consistent cut: a set of snapshots of several shards that
@@ -65,9 +66,9 @@ impl Node {
         Ok(self.stream_from_node(shard, &opened.ok_or(BackupSnapshotError::UnknownCutSnapshot)?))
     }
 
-    fn stream_from_node(&self, shard: ShardId, opened: &SnapshotHandle) -> SnapshotDownload {
-        let (client, id) = (self.export_client(opened.node), opened.id);
-        download_in_chunks(opened.index, opened.size_bytes, move |offset| {
+    fn stream_from_node(&self, shard: ShardId, handle: &SnapshotHandle) -> SnapshotDownload {
+        let (client, id) = (self.export_client(handle.node), handle.id);
+        download_in_chunks(handle.index, handle.size_bytes, move |offset| {
             let client = client.clone();
             async move {
                 let (request, deadline) =
@@ -84,7 +85,7 @@ impl Node {
 
 /// Builds a download whose stream calls `read` at consecutive offsets until `size_bytes` bytes are read.
 fn download_in_chunks<F: Future<Output = io::Result<Bytes>> + Send + 'static>(
-    index: u64,
+    last_log_index: u64,
     size_bytes: u64,
     read: impl Fn(u64) -> F + Send + 'static,
 ) -> SnapshotDownload {
@@ -97,7 +98,7 @@ fn download_in_chunks<F: Future<Output = io::Result<Bytes>> + Send + 'static>(
             io::Result::Ok((!chunk.is_empty()).then_some((chunk, next_offset)))
         }
     });
-    SnapshotDownload { index, size_bytes, content: content.boxed() }
+    SnapshotDownload { last_log_index, size_bytes, content: content.boxed() }
 }
 
 pub(super) async fn read_chunk(file: SnapshotFile, offset: u64) -> io::Result<Bytes> {

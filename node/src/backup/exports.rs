@@ -99,9 +99,9 @@ impl SnapshotExports {
 
     /// Keeps `file` readable for a download, even after a newer snapshot replaces it.
     pub(crate) fn open_file(&self, node: NodeId, shard: ShardId, file: SnapshotFile) -> SnapshotHandle {
-        let opened = SnapshotHandle::new(node, new_export_id(), &file);
-        self.retain_snapshot(shard, opened.id, ready(Ok(file)).boxed().shared(), IDLE_TTL);
-        opened
+        let handle = SnapshotHandle::new(node, new_export_id(), &file);
+        self.retain_snapshot(shard, handle.id, ready(Ok(file)).boxed().shared(), IDLE_TTL);
+        handle
     }
 
     pub(crate) async fn handle_request(
@@ -206,8 +206,9 @@ async fn snapshot_as_leader(
     if term_before.is_none() || term() != term_before {
         return Err(Refusal::failed("this node no longer leads the shard"));
     }
-    let captured = replica.inbox.inspect(|core| (core.applied(), core.engine().snapshot())).await;
-    let (last_log_id, state) = captured.ok_or(Refusal::Stopping)?;
+    let applied_id_and_state =
+        replica.inbox.inspect(|core| (core.last_applied(), core.engine().snapshot())).await;
+    let (last_log_id, state) = applied_id_and_state.ok_or(Refusal::Stopping)?;
     // The snapshot needs no Raft membership, because restoring a backup sets a new membership.
     Ok((SnapshotMeta { last_log_id, ..SnapshotMeta::default() }, state))
 }

@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     /// Returns a page with the events 5 and 6.
-    fn page() -> JournalPage {
+    fn sample_page() -> JournalPage {
         let block = |first_sequence| EventBlock {
             first_sequence,
             event_count: 1,
@@ -67,8 +67,8 @@ mod tests {
 
     #[test]
     fn only_the_requested_range_is_accepted() {
-        let bytes = page().to_bytes();
-        assert_eq!(JournalPage::from_bytes(&bytes, 4, 6).ok(), Some(page()));
+        let bytes = sample_page().to_bytes();
+        assert_eq!(JournalPage::from_bytes(&bytes, 4, 6).ok(), Some(sample_page()));
         for (after, through) in [(3, 6), (5, 6), (4, 5), (6, 9)] {
             assert!(JournalPage::from_bytes(&bytes, after, through).is_err(), "{after} to {through}");
         }
@@ -76,7 +76,7 @@ mod tests {
 
     #[test]
     fn any_changed_byte_is_detected_and_never_panics() {
-        let original = page().to_bytes();
+        let original = sample_page().to_bytes();
         for position in 0..original.len() {
             assert!(JournalPage::from_bytes(&original[..position], 4, 6).is_err());
             for mask in 1..=u8::MAX {

@@ -9,8 +9,8 @@
 mod calls;
 pub(crate) mod feed;
 mod merged_view;
+mod peer_polling;
 pub(crate) mod store;
-mod sync;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -137,7 +137,7 @@ impl ClusterView {
     /// Adopts `layout` and passes it on to all nodes, unless it is outdated or belongs to another cluster.
     pub(crate) fn set_layout(&self, layout: ClusterLayout) {
         let layout = Arc::new(layout);
-        if layout.cluster != self.0.config.cluster || !self.merged_view().set_layout(&layout) {
+        if layout.cluster_name != self.0.config.cluster || !self.merged_view().set_layout(&layout) {
             return;
         }
         let addresses = layout.nodes.iter().map(|(&id, node)| (id, node.peer_address.clone())).collect();

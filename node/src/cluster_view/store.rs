@@ -61,11 +61,15 @@ impl ClusterViewStore {
 }
 
 /// Records in a new data directory that every shard's Raft group already exists. Blocks the thread.
-pub(crate) fn mark_all_shards_existing(disk: Arc<dyn Disk>, data_dir: &Path, shards: u16) -> io::Result<()> {
+pub(crate) fn mark_all_shards_existing(
+    disk: Arc<dyn Disk>,
+    data_dir: &Path,
+    shard_count: u16,
+) -> io::Result<()> {
     let ClusterViewStore { disk, file } = ClusterViewStore::new(disk, data_dir);
     file.write(
         &*disk,
-        &StoredClusterView { existing_shards: (0..shards).collect(), ..StoredClusterView::default() },
+        &StoredClusterView { existing_shards: (0..shard_count).collect(), ..StoredClusterView::default() },
     )
     .map_err(io::Error::other)
 }
@@ -116,10 +120,11 @@ mod tests {
 
     /// A file in format 1, which later releases must be able to read. Its `layout` is `None`, because the
     /// peer protocol's tests already cover the encoding of `ClusterLayout`.
-    const FORMAT_1: &[u8] = b"FLASHDIR\xc4\x7a\x75\x8a\x01\x01\xfb\x2c\x01\x03\x63\x3a\x31\x02\x00\x01\x00";
+    const FORMAT_1_FILE_BYTES: &[u8] =
+        b"FLASHDIR\xc4\x7a\x75\x8a\x01\x01\xfb\x2c\x01\x03\x63\x3a\x31\x02\x00\x01\x00";
 
     #[tokio::test]
-    async fn file_has_format_1() {
+    async fn written_file_matches_format_1_bytes() {
         let (disk, data_dir) = (SimDisk::new(), Path::new("/data"));
         let store = ClusterViewStore::new(disk.process_handle(), data_dir);
         store.disk.create_dir(data_dir).expect("created");
@@ -129,7 +134,7 @@ mod tests {
             ..store.read().expect("readable")
         };
         store.write(stored.clone()).await.expect("written");
-        assert_eq!(disk.contents(&data_dir.join("directory")), FORMAT_1);
+        assert_eq!(disk.contents(&data_dir.join("directory")), FORMAT_1_FILE_BYTES);
         assert_eq!(store.read().expect("readable"), stored);
     }
 }

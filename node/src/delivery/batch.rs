@@ -27,49 +27,50 @@ pub(super) struct PendingEvents {
 
 /// Reads the events after sequence number `cursor` and up to `last`, until the destination has a full batch.
 /// The result has no events if the next event is not readable yet.
-pub(super) async fn read_next(
+pub(super) async fn read_next_batch(
     node: &Node,
     shard: ShardId,
     cursor: u64,
-    last: u64,
+    last_sequence: u64,
     destination: &impl EventDestination,
 ) -> PendingEvents {
-    let (mut run, mut bytes) = (PendingEvents::default(), 0);
+    let (mut batch, mut bytes) = (PendingEvents::default(), 0);
     let wanted_max = destination.batch_events_max().max(1);
     loop {
-        let limit = match run.events.len() {
+        let limit = match batch.events.len() {
             0 => wanted_max.min(FIRST_READ_EVENTS_MAX),
             // Read at least as many events as have been read so far, within the size limits. This doubling
             // skips unwanted events in few reads, and decodes at most twice as many events as needed.
             count => {
                 let fitting_count = (BATCH_BYTES_MAX - bytes) / (bytes / count).max(1) + 1;
-                (wanted_max - run.wanted_count).max(count).min(fitting_count).min(READ_EVENTS_MAX)
+                (wanted_max - batch.wanted_count).max(count).min(fitting_count).min(READ_EVENTS_MAX)
             }
         };
-        let after = run.events.last().map_or(cursor + run.missed_count, |event| event.sequence);
+        let after = batch.events.last().map_or(cursor + batch.missed_count, |event| event.sequence);
         let events = match node.read_events(shard, after, limit).await {
             Ok(events) => events,
             Err(JournalReadError::Missed { resume_after })
-                if run.events.is_empty() && resume_after > after =>
+                if batch.events.is_empty() && resume_after > after =>
             {
-                run.missed_count = resume_after - cursor;
+                batch.missed_count = resume_after - cursor;
                 continue;
             }
-            Err(JournalReadError::Missed { .. } | JournalReadError::Unavailable) => return run,
+            Err(JournalReadError::Missed { .. } | JournalReadError::Unavailable) => return batch,
         };
         let is_end = events.len() < limit;
         for event in events {
             bytes += codec::encoded_len(&event);
-            run.wanted_count += usize::from(destination.wants(&event));
-            let is_full =
-                run.wanted_count == wanted_max || bytes >= BATCH_BYTES_MAX || event.sequence == last;
-            run.events.push(event);
+            batch.wanted_count += usize::from(destination.wants(&event));
+            let is_full = batch.wanted_count == wanted_max
+                || bytes >= BATCH_BYTES_MAX
+                || event.sequence == last_sequence;
+            batch.events.push(event);
             if is_full {
-                return run;
+                return batch;
             }
         }
         if is_end {
-            return run;
+            return batch;
         }
     }
 }

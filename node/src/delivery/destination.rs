@@ -84,8 +84,8 @@ pub trait EventDestination: Send + Sync + 'static {
     fn report_missed(
         &self,
         _shard: ShardId,
-        _after: ConsumerPosition,
-        _missed: u64,
+        _start_position: ConsumerPosition,
+        _missed_count: u64,
     ) -> impl Future<Output = Result<bool, DeliveryError>> + Send {
         async { Ok(false) }
     }

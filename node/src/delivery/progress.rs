@@ -67,7 +67,7 @@ struct ProgressState {
     delivered: u64,
     refused: u64,
     unreachable: u64,
-    failing_shards: usize,
+    failing_shard_count: usize,
     /// The errors logged during the current outage. An outage lasts while delivery fails on any shard.
     logged_errors: BTreeSet<String>,
 }
@@ -82,8 +82,8 @@ impl ProgressState {
         let report = &mut self.shard(shard).report;
         report.error.take()?;
         let failures = std::mem::take(&mut report.failures);
-        self.failing_shards -= 1;
-        (self.failing_shards == 0).then(|| {
+        self.failing_shard_count -= 1;
+        (self.failing_shard_count == 0).then(|| {
             self.logged_errors.clear();
             failures
         })
@@ -156,7 +156,7 @@ impl DeliveryProgress {
         let report = &mut state.shard(shard).report;
         report.failures = report.failures.saturating_add(1);
         let (failures, is_first) = (report.failures, report.error.replace(error).is_none());
-        state.failing_shards += usize::from(is_first);
+        state.failing_shard_count += usize::from(is_first);
         failures
     }
 

@@ -37,14 +37,14 @@ pub async fn deliver(
     policy: DeliveryPolicy,
 ) {
     let progress = &*node.delivery_status.register(consumer, node.config.shard_count);
-    let (name, batch_permits) = (&consumer.cursor_name(), &Semaphore::new(BATCHES_IN_MEMORY_MAX));
+    let (consumer_name, batch_permits) = (&consumer.cursor_name(), &Semaphore::new(BATCHES_IN_MEMORY_MAX));
     let loops = node.replicas.run_for_each(|replica| async move {
         let replica = &*replica;
         ShardDeliveryLoop {
             node,
             replica,
             shard: replica.shard,
-            name,
+            consumer_name,
             destination,
             policy,
             progress,
@@ -60,7 +60,7 @@ struct ShardDeliveryLoop<'a, D> {
     node: &'a Node,
     replica: &'a Replica,
     shard: ShardId,
-    name: &'a ConsumerName,
+    consumer_name: &'a ConsumerName,
     destination: &'a D,
     policy: DeliveryPolicy,
     progress: &'a DeliveryProgress,
@@ -95,32 +95,32 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
     /// Delivers events, starting at the cursor in the shard's replicated state. Returns when an operator
     /// requests a replay, or when the destination's own copy of the cursor changes unexpectedly.
     async fn run_until_cursor_moves(&self) {
-        let Some(start) = self.node.consumer_position(self.shard, self.name).await else {
+        let Some(start) = self.node.consumer_position(self.shard, self.consumer_name).await else {
             return sleep(RETRY_DELAY).await;
         };
         self.progress.set_cursor(self.shard, start.cursor);
-        let delivered = watch::Sender::new(start.cursor);
+        let delivered_cursor = watch::Sender::new(start.cursor);
         tokio::select! {
             biased;
-            () = self.monitor_lag_until_replay(start.replay_count, &delivered) => {}
-            () = self.commit_cursor_periodically(start, delivered.subscribe()) => {}
-            () = self.deliver_from(start, &delivered) => sleep(RETRY_DELAY).await,
+            () = self.monitor_lag_until_replay(start.replay_count, &delivered_cursor) => {}
+            () = self.commit_cursor_periodically(start, delivered_cursor.subscribe()) => {}
+            () = self.deliver_from(start, &delivered_cursor) => sleep(RETRY_DELAY).await,
         }
     }
 
     /// Delivers batches in order, and sends the new cursor to `delivered` after each. Returns if the
     /// destination's own copy of the cursor changes unexpectedly.
-    async fn deliver_from(&self, start: ConsumerPosition, delivered: &watch::Sender<u64>) {
+    async fn deliver_from(&self, start: ConsumerPosition, delivered_cursor: &watch::Sender<u64>) {
         let Some(mut cursor) = self.resume(start).await else { return };
-        let mut newest = self.replica.stats.watch_event_sequence();
+        let mut newest_sequence = self.replica.stats.watch_event_sequence();
         // A retry reads its batch again, so that it does not send personal data that was erased in the
         // meantime. `retry_until` makes the new batch end at the same event, so that the batch keeps its id.
         let (mut retry_until, mut missed_until) = (u64::MAX, 0);
         loop {
-            delivered.send_replace(cursor);
+            delivered_cursor.send_replace(cursor);
             self.progress.set_cursor(self.shard, cursor);
             let new_event =
-                async { newest.wait_for(|&newest| newest > cursor.max(missed_until)).await.is_ok() };
+                async { newest_sequence.wait_for(|&newest| newest > cursor.max(missed_until)).await.is_ok() };
             match timeout(self.policy.verify_interval, new_event).await {
                 Ok(true) => {}
                 Err(_idle)
@@ -143,7 +143,7 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
                 }
                 DeliveryOutcome::Skipped(last) => {
                     cursor = last;
-                    if *newest.borrow() <= last {
+                    if *newest_sequence.borrow() <= last {
                         sleep(SKIP_DELAY).await;
                     }
                 }
@@ -184,7 +184,8 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
     async fn deliver_next_batch(&self, start_position: ConsumerPosition, until: u64) -> DeliveryOutcome {
         let _permit = self.batch_permits.acquire().await;
         let PendingEvents { missed_count, events, wanted_count } =
-            batch::read_next(self.node, self.shard, start_position.cursor, until, self.destination).await;
+            batch::read_next_batch(self.node, self.shard, start_position.cursor, until, self.destination)
+                .await;
         if missed_count > 0 {
             self.count_missed(start_position, missed_count).await;
         }
@@ -208,16 +209,16 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
 
     /// Records that `missed` events were dropped before delivery. Skips those that this node or an earlier
     /// leader has already counted.
-    async fn count_missed(&self, after: ConsumerPosition, missed: u64) {
+    async fn count_missed(&self, start_position: ConsumerPosition, missed: u64) {
         let counted_until = |report: &ShardDeliveryReport| match report.missed_until {
-            (replay_count, sequence) if replay_count == after.replay_count => sequence,
+            (replay_count, sequence) if replay_count == start_position.replay_count => sequence,
             _ => 0,
         };
-        if counted_until(&self.progress.report(self.shard)) < after.cursor + missed {
+        if counted_until(&self.progress.report(self.shard)) < start_position.cursor + missed {
             let reports = self.node.delivery_reports(self.shard).await;
             let counted =
-                reports.values().filter_map(|report| report.get(self.name)).map(counted_until).max();
-            self.progress.record_missed(self.shard, after, missed, counted.unwrap_or(0));
+                reports.values().filter_map(|report| report.get(self.consumer_name)).map(counted_until).max();
+            self.progress.record_missed(self.shard, start_position, missed, counted.unwrap_or(0));
         }
     }
 
@@ -227,7 +228,7 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
         while let Ok(sequence) =
             delivered.wait_for(|&cursor| cursor > acknowledged).await.map(|cursor| *cursor)
         {
-            let (consumer, replay_count) = (self.name.clone(), Extension(start.replay_count));
+            let (consumer, replay_count) = (self.consumer_name.clone(), Extension(start.replay_count));
             let command = Command::AcknowledgeEvents(AcknowledgeEvents { consumer, replay_count, sequence });
             if propose_consumer_command(self.node, self.shard, command).await {
                 acknowledged = sequence;
@@ -244,7 +245,7 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
             sleep(MONITOR_INTERVAL).await;
             let applied_index = stats.applied_index();
             if checked_index.replace(applied_index) != Some(applied_index) {
-                let position = self.node.consumer_position(self.shard, self.name).await;
+                let position = self.node.consumer_position(self.shard, self.consumer_name).await;
                 if position.is_none_or(|position| position.replay_count != replay_count) {
                     return;
                 }

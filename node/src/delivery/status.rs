@@ -38,8 +38,8 @@ impl DeliveryStatus {
     }
 
     pub(super) fn register(&self, consumer: &Consumer, shard_count: u16) -> Arc<DeliveryProgress> {
-        let new = || Arc::new(DeliveryProgress::new(consumer.clone(), shard_count));
-        Arc::clone(self.consumers().entry(consumer.cursor_name()).or_insert_with(new))
+        let new_progress = || Arc::new(DeliveryProgress::new(consumer.clone(), shard_count));
+        Arc::clone(self.consumers().entry(consumer.cursor_name()).or_insert_with(new_progress))
     }
 
     fn report(&self, shard: ShardId) -> NodeDeliveryReport {
@@ -65,7 +65,7 @@ pub struct ConsumerStatus {
     /// started.
     pub missed_events: u64,
     /// The number of consecutive failed delivery attempts.
-    pub failures: u32,
+    pub consecutive_failures: u32,
     pub error: Option<String>,
 }
 
@@ -78,10 +78,10 @@ impl Node {
     /// Returns the status of each of `consumers` on `shard`, in the same order.
     pub async fn consumer_statuses(&self, shard: ShardId, consumers: &[Consumer]) -> Vec<ConsumerStatus> {
         let newest = self.newest_event_sequence(shard, Instant::now() + PEER_TIMEOUT);
-        let (newest, reports, replica) =
+        let (newest, reports, replica_state) =
             tokio::join!(newest, self.delivery_reports(shard), self.consumer_positions(shard));
-        let is_readable = replica.is_some();
-        let (applied, positions) = replica.unwrap_or_default();
+        let is_readable = replica_state.is_some();
+        let (applied, positions) = replica_state.unwrap_or_default();
         let newest = newest.unwrap_or(applied);
         let leader = self.replicas.slot(shard).and_then(|slot| *slot.leader.borrow());
         let mut statuses = Vec::new();
@@ -89,7 +89,7 @@ impl Node {
             let name = consumer.cursor_name();
             let cursor = positions.get(&name).map_or(newest, |position| position.cursor);
             let pending_at = if newest > cursor { self.next_event_time(shard, cursor).await } else { None };
-            let (failures, error) = failures_of_leader(&name, leader, &reports);
+            let (consecutive_failures, error) = failures_of_leader(&name, leader, &reports);
             let error = error.or_else(|| (!is_readable).then(|| NO_REPLICA_ERROR.to_owned()));
             let consumer_reports = reports.values().filter_map(|report| report.get(&name));
             statuses.push(ConsumerStatus {
@@ -100,7 +100,7 @@ impl Node {
                 missed_events: consumer_reports
                     .map(|report| report.missed_events)
                     .fold(0, u64::saturating_add),
-                failures,
+                consecutive_failures,
                 error,
             });
         }
@@ -134,8 +134,8 @@ impl Node {
         let (members, mut peers) = (self.cluster_view.members(shard), self.peers.connected_nodes());
         peers.retain(|&peer| members.contains(peer));
         let peer_reports = join_all(peers.into_iter().map(fetch)).await;
-        let own = (self.config.node, self.delivery_status.report(shard));
-        peer_reports.into_iter().flatten().chain([own]).collect()
+        let own_report = (self.config.node, self.delivery_status.report(shard));
+        peer_reports.into_iter().flatten().chain([own_report]).collect()
     }
 
     /// Fetches the sequence number of the newest event from the shard's leader.

@@ -92,7 +92,7 @@ impl ConsumerSync<'_> {
         let Some(current) = node.inspect(shard, consumer_names).await else { return false };
         if !self.unconfigured_since.is_empty() {
             let reports = node.delivery_reports(shard).await;
-            self.restart_grace(reports.into_values().flat_map(BTreeMap::into_keys));
+            self.restart_removal_grace(reports.into_values().flat_map(BTreeMap::into_keys));
         }
         for change in self.plan_changes(&current, Instant::now()) {
             info!(%shard, ?change, "updating the shard's event consumers");
@@ -105,7 +105,7 @@ impl ConsumerSync<'_> {
 
     /// Restarts `REMOVAL_GRACE` for `consumers`, which are still in a peer's configuration. Configurations
     /// can differ between nodes, for example during a slow rolling restart.
-    fn restart_grace(&mut self, consumers: impl IntoIterator<Item = ConsumerName>) {
+    fn restart_removal_grace(&mut self, consumers: impl IntoIterator<Item = ConsumerName>) {
         for consumer in consumers {
             self.unconfigured_since.remove(&consumer);
         }
@@ -184,12 +184,12 @@ mod tests {
         let mut consumers = ConsumerSync::new(&configured);
         let (start, current) = (Instant::now(), names(&["new", "old"]));
         assert_eq!(planned_changes(&mut consumers, &current, start), [""; 0]);
-        consumers.restart_grace(names(&["new"]));
+        consumers.restart_removal_grace(names(&["new"]));
         assert_eq!(planned_changes(&mut consumers, &current, start + REMOVAL_GRACE), ["-old"]);
     }
 
     #[test]
-    fn evicts_unconfigured_consumer_when_full() {
+    fn evicts_unconfigured_consumer_at_consumer_limit() {
         let configured = names(&["mail"]);
         let mut consumers = ConsumerSync::new(&configured);
         let mut current: BTreeSet<ConsumerName> =

@@ -27,12 +27,12 @@ const RECOVERY_DELAY: Duration = Duration::from_secs(10);
 const JOURNAL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The cause of the current disk space shortage, or `None` if there is enough space.
-pub(crate) type DiskShortage = watch::Receiver<Option<Arc<str>>>;
+pub(crate) type DiskShortageReceiver = watch::Receiver<Option<Arc<str>>>;
 
 /// Debounces the Raft log's disk space signal and reacts to shortages.
 pub(crate) struct DiskSpaceMonitor {
     /// Raw signal from the log.
-    pub(crate) log_shortage: DiskShortage,
+    pub(crate) log_shortage: DiskShortageReceiver,
     /// Debounced signal, published to the rest of the node and to peers.
     pub(crate) shortage_sender: watch::Sender<Option<Arc<str>>>,
 }
@@ -44,14 +44,14 @@ impl DiskSpaceMonitor {
     /// because it may be the only node with all acknowledged entries.
     pub(crate) async fn run(mut self, replicas: Replicas, peers: PeerPool, stop: CancellationToken) {
         tokio::select! {
-            () = self.monitor(&replicas, &peers) => {}
+            () = self.monitor_raft_log(&replicas, &peers) => {}
             () = monitor_journals(&replicas, &peers) => {}
             () = stop.cancelled() => {}
         }
     }
 
     /// Runs until the log is closed.
-    async fn monitor(&mut self, replicas: &Replicas, peers: &PeerPool) {
+    async fn monitor_raft_log(&mut self, replicas: &Replicas, peers: &PeerPool) {
         while let Some(reason) = self.wait_for_shortage().await {
             error!(
                 "cannot allocate the next log segment: {reason}; if the disk is full, free some space; until \
@@ -81,7 +81,7 @@ impl DiskSpaceMonitor {
     }
 }
 
-async fn wait_for_recovery(log_shortage: &mut DiskShortage) {
+async fn wait_for_recovery(log_shortage: &mut DiskShortageReceiver) {
     // If the log is closed, return and let `wait_for_shortage` detect it.
     while log_shortage.wait_for(Option::is_none).await.is_ok() {
         if tokio::time::timeout(RECOVERY_DELAY, log_shortage.wait_for(Option::is_some)).await.is_err() {
@@ -110,7 +110,7 @@ async fn monitor_journals(replicas: &Replicas, peers: &PeerPool) {
 
 /// Returns whether the latest write to any shard's journal failed.
 pub(crate) fn is_journal_failing(replicas: &Replicas) -> bool {
-    replicas.all().iter().any(|replica| replica.journal.is_write_failing())
+    replicas.open_replicas().iter().any(|replica| replica.journal.is_write_failing())
 }
 
 /// Starts leadership transfers to the connected peers that report that they can lead.

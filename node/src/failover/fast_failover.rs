@@ -37,7 +37,7 @@ const CANDIDATE_STAGGER: Duration = Duration::from_millis(50);
 
 /// Monitors each shard's leader until `stop` is cancelled. Once `draining` is cancelled (at shutdown), this
 /// node starts no elections. It still ends a dead leader's lease, so that it can vote for another follower.
-pub(crate) async fn run(
+pub(crate) async fn run_fast_failover(
     replicas: Replicas,
     peers: PeerPool,
     draining: CancellationToken,
@@ -66,7 +66,7 @@ async fn monitor_leader(
         let Some(contact) = last_contact(raft).await? else { continue };
         let Some(&refused_at) = refusal_times.get(&contact.leader()) else { continue };
         let Some(remaining_wait) =
-            grace_period(contact.received_at.elapsed(), refused_at.elapsed(), heartbeat)
+            remaining_grace_period(contact.received_at.elapsed(), refused_at.elapsed(), heartbeat)
         else {
             continue;
         };
@@ -104,7 +104,11 @@ async fn last_contact(raft: &Raft) -> Result<Option<LeaderContact>, Fatal<RaftTy
 
 /// Returns how much longer the leader must stay silent to be considered dead. Returns `None` if a message
 /// from the leader arrived after the refused connection.
-fn grace_period(since_contact: Duration, since_refusal: Duration, heartbeat: Duration) -> Option<Duration> {
+fn remaining_grace_period(
+    since_contact: Duration,
+    since_refusal: Duration,
+    heartbeat: Duration,
+) -> Option<Duration> {
     // Wait at least one heartbeat interval after the refused connection. If this process was paused, messages
     // from the leader may still be unread.
     let remaining = (MISSED_HEARTBEATS * heartbeat)
@@ -120,14 +124,18 @@ async fn fail_over(
     contact: LeaderContact,
     may_elect: &(dyn Fn() -> bool + Sync),
 ) -> Result<(), Fatal<RaftTypes>> {
-    let (raft, gone) = (&replica.raft, contact.leader());
+    let (raft, dead_leader) = (&replica.raft, contact.leader());
     let election_timeout = Duration::from_millis(raft.config().election_timeout_max);
     // A node does not vote for others while the leader's lease lasts. End the lease by pretending that the
     // leader asked to transfer leadership to itself.
-    if raft.handle_transfer_leader(TransferLeaderRequest::new(contact.vote, gone, None)).await?.is_err() {
+    if raft
+        .handle_transfer_leader(TransferLeaderRequest::new(contact.vote, dead_leader, None))
+        .await?
+        .is_err()
+    {
         return Ok(());
     }
-    let candidates = replica.membership.failover_order(gone, replica.shard.0);
+    let candidates = replica.membership.failover_order(dead_leader, replica.shard.0);
     let Some(rank) = candidates.iter().position(|candidate| candidate == raft.node_id()) else {
         return Ok(());
     };
@@ -141,7 +149,7 @@ async fn fail_over(
         if is_over || !may_elect() {
             return Ok(());
         }
-        info!(shard = %replica.shard, gone, "starting election: the leader's process is gone");
+        info!(shard = %replica.shard, gone = dead_leader, "starting election: the leader's process is gone");
         raft.trigger().elect(true).await?;
     }
 }
@@ -154,7 +162,7 @@ mod tests {
     fn leader_is_dead_after_refusal_and_missed_heartbeats() {
         let millis = Duration::from_millis;
         let grace_period = |since_contact, since_refusal| {
-            grace_period(millis(since_contact), millis(since_refusal), millis(100))
+            remaining_grace_period(millis(since_contact), millis(since_refusal), millis(100))
         };
         assert_eq!(grace_period(1, 0), Some(millis(199)), "killed right after a heartbeat");
         assert_eq!(grace_period(99, 0), Some(millis(101)), "killed right before the next heartbeat");

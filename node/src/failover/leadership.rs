@@ -7,8 +7,8 @@ use std::time::Duration;
 use engine::codec;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant as _, ServerState};
+use raft::fatal_exit;
 use raft::peer::{Error, PeerPool, Refusal};
-use raft::process;
 use raft::types::NodeId;
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
@@ -53,7 +53,7 @@ async fn watch_group(replica: Arc<Replica>, replicas: &Replicas) {
             let membership = Arc::clone(&metrics.membership_config);
             (leader_term, leader_term.filter(|_| is_leader), metrics.current_leader, membership)
         };
-        let is_serving = members::publish(replicas, &replica, &membership);
+        let is_serving = members::publish_membership(replicas, &replica, &membership);
         replica.inbox.push_work(InternalWork::Message(ShardMessage::LeaderChanged(leader_term)));
         replica.inbox.push_work(InternalWork::Message(ShardMessage::LocalLeaderChanged(own_term)));
         // A replica that is still catching up may not know the leader. It must not then overwrite the leader
@@ -64,7 +64,7 @@ async fn watch_group(replica: Arc<Replica>, replicas: &Replicas) {
         if metrics.changed().await.is_err() {
             let state = replica.raft.metrics().borrow_watched().running_state.clone();
             let shard = replica.shard;
-            process::exit_with_error(&format!(
+            fatal_exit::exit_with_error(&format!(
                 "the Raft group of shard {shard} stopped unexpectedly, exiting: {state:?}"
             ));
         }
@@ -100,7 +100,7 @@ async fn balance_shard(replica: Arc<Replica>, cluster_view: &ClusterView, peers:
                 continue;
             }
             info!(shard = %replica.shard, to = node, "transferring leadership to the preferred leader");
-            transfer(raft, node).await;
+            transfer_leadership(raft, node).await;
         }
     }
 }
@@ -173,21 +173,21 @@ pub(crate) fn follower_lags(raft: &Raft) -> Vec<(NodeId, u64)> {
 /// Starts transferring every shard that this node leads to the most up-to-date of `nodes`, without waiting.
 /// Skips nodes that lag far behind, because the shard would be unavailable until they caught up.
 pub(crate) async fn start_transfers(replicas: &Replicas, nodes: &BTreeSet<NodeId>) {
-    for replica in replicas.all().into_iter().filter(|replica| replica.raft.is_leader()) {
+    for replica in replicas.open_replicas().into_iter().filter(|replica| replica.raft.is_leader()) {
         let voters = replica.membership.get().all_voters();
         let candidates = nodes.intersection(&voters).filter(|&&node| is_caught_up(&replica.raft, node));
-        if let Some(node) = least_lagging(&replica.raft, candidates.copied()) {
+        if let Some(node) = least_lagging_node(&replica.raft, candidates.copied()) {
             info!(shard = %replica.shard, to = node, "transferring leadership");
-            transfer(&replica.raft, node).await;
+            transfer_leadership(&replica.raft, node).await;
         }
     }
 }
 
-pub(crate) fn least_lagging(raft: &Raft, nodes: impl IntoIterator<Item = NodeId>) -> Option<NodeId> {
+pub(crate) fn least_lagging_node(raft: &Raft, nodes: impl IntoIterator<Item = NodeId>) -> Option<NodeId> {
     nodes.into_iter().filter_map(|node| Some((follower_lag(raft, node)?, node))).min().map(|(_, node)| node)
 }
 
-pub(crate) async fn transfer(raft: &Raft, to: NodeId) {
+pub(crate) async fn transfer_leadership(raft: &Raft, to: NodeId) {
     if let Err(error) = raft.trigger().transfer_leader(to).await {
         debug!(%error, "leadership transfer skipped: the group is shutting down");
     }
@@ -197,18 +197,18 @@ pub(crate) async fn transfer(raft: &Raft, to: NodeId) {
 /// nodes lead them or the timeout expires.
 pub(crate) async fn transfer_all(replicas: &Replicas, peers: &PeerPool) {
     let deadline = Instant::now() + TRANSFER_TIMEOUT;
-    let mut replicas = replicas.all();
+    let mut replicas = replicas.open_replicas();
     // A sole voter has no successor to wait for.
     replicas.retain(|replica| replica.membership.get().all_voters().len() > 1);
     for replica in &replicas {
         let members = replica.membership.get();
         // Consider only connected nodes: on an idle shard, even a dead node shows no lag.
-        let target = least_lagging(
+        let target = least_lagging_node(
             &replica.raft,
             peers.connected_nodes().into_iter().filter(|&node| members.is_voter(node)),
         );
         if let Some(node) = target.filter(|_| replica.raft.is_leader()) {
-            transfer(&replica.raft, node).await;
+            transfer_leadership(&replica.raft, node).await;
         }
     }
     for replica in replicas {

@@ -21,11 +21,11 @@ pub(super) const SEGMENT_BYTES_MAX: u64 = 16 << 20;
 const SEGMENT_BYTES_MIN: u64 = 64 << 10;
 /// A shard's share of the journal size limit is divided into at least this many segment files, so that
 /// deleting one segment removes only a small part of the events.
-const SEGMENTS_PER_SHARD: u64 = 8;
+const SEGMENTS_PER_SHARD_MIN: u64 = 8;
 /// Size of the write queue that starts a flush. The size is small, because an fsync of the Raft log may have
 /// to wait for the flush.
-pub(super) const FLUSH_BYTES: usize = 1 << 20;
-/// Minimum time after which a queue smaller than [`FLUSH_BYTES`] is flushed. The actual delay grows with the
+pub(super) const FLUSH_THRESHOLD_BYTES: usize = 1 << 20;
+/// Minimum time after which a queue smaller than [`FLUSH_THRESHOLD_BYTES`] is flushed. The actual delay grows with the
 /// number of shards, to limit the node's fsync rate.
 const FLUSH_DELAY_MIN: Duration = Duration::from_secs(1);
 const FLUSH_DELAY_PER_SHARD: Duration = Duration::from_millis(20);
@@ -47,15 +47,15 @@ impl Journal {
     pub(crate) async fn open(disk: Arc<dyn Disk>, config: &Config, shard: ShardId) -> io::Result<Journal> {
         let shard_bytes_max = config.journal_retention.max_bytes / u64::from(config.shard_count);
         let segment_bytes =
-            (shard_bytes_max / SEGMENTS_PER_SHARD).clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX);
+            (shard_bytes_max / SEGMENTS_PER_SHARD_MIN).clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX);
         let data_dir = config.data_dir.clone();
         let store =
             blocking::run(move || JournalStore::open(disk, &data_dir, shard, segment_bytes)).await??;
         Ok(Journal::new(store, config.shard_count))
     }
 
-    pub(super) fn new(store: JournalStore, shards: u16) -> Journal {
-        let flush_delay = FLUSH_DELAY_MIN.max(FLUSH_DELAY_PER_SHARD * u32::from(shards));
+    pub(super) fn new(store: JournalStore, shard_count: u16) -> Journal {
+        let flush_delay = FLUSH_DELAY_MIN.max(FLUSH_DELAY_PER_SHARD * u32::from(shard_count));
         Journal { store: Arc::new(store), flush_delay, closed: CancellationToken::new() }
     }
 
@@ -64,13 +64,16 @@ impl Journal {
     pub(crate) fn record(&self, engine: &mut engine::Shard) {
         let (blocks, watermarks) = (engine.take_event_blocks(), EventWatermarks::from_shard(engine));
         let mut index = self.store.index();
-        let (bytes_before, applied_before) = (index.queued_bytes(), index.watermarks.applied);
+        let (bytes_before, applied_before) = (index.queued_bytes(), index.watermarks.last_applied);
         blocks.into_iter().for_each(|block| index.enqueue(block));
         index.watermarks = watermarks;
         // Tell the engine which events it need not produce again. After a restart, the journal already has
         // the events of most replayed log entries.
-        engine.set_journaled_through(index.stored_through(watermarks.applied));
-        if [1, FLUSH_BYTES].iter().any(|limit| (bytes_before + 1..=index.queued_bytes()).contains(limit)) {
+        engine.set_journaled_through(index.stored_through(watermarks.last_applied));
+        if [1, FLUSH_THRESHOLD_BYTES]
+            .iter()
+            .any(|limit| (bytes_before + 1..=index.queued_bytes()).contains(limit))
+        {
             self.store.flush_needed.notify_one();
         }
         if index.gaps(applied_before).next().is_some() {
@@ -125,7 +128,7 @@ impl Journal {
                 self.store.flush_needed.notified().await;
             }
             let large_enough = async {
-                while self.queued_bytes() < FLUSH_BYTES {
+                while self.queued_bytes() < FLUSH_THRESHOLD_BYTES {
                     self.store.flush_needed.notified().await;
                 }
             };
@@ -139,7 +142,7 @@ impl Journal {
     /// Returns the sequence numbers from `after + 1` to `last`, limited to the events that the replica has
     /// applied.
     pub(super) fn applied_range(&self, after: u64, last: u64) -> SequenceRange {
-        after.saturating_add(1)..=last.min(self.store.index().watermarks.applied)
+        after.saturating_add(1)..=last.min(self.store.index().watermarks.last_applied)
     }
 
     /// Reads consecutive events from the start of `sequences`, about [`READ_BYTES`] at most.

@@ -14,19 +14,23 @@ use super::{EVENT_FEED_CONSUMER, JournalReadError, JournalStats};
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct EventWatermarks {
     /// Sequence number of the newest applied event.
-    pub(super) applied: u64,
+    pub(super) last_applied: u64,
     /// The shard has passed every event after this sequence number to the journal.
-    pub(super) oldest_cursor: u64,
+    pub(super) journal_start_cursor: u64,
     /// Sequence number of the newest event that every consumer, such as a webhook, has acknowledged.
-    pub(super) acknowledged: u64,
+    pub(super) acknowledged_through: u64,
 }
 
 impl EventWatermarks {
     pub(super) fn from_shard(engine: &engine::Shard) -> EventWatermarks {
-        let applied = engine.event_sequence();
+        let last_applied = engine.event_sequence();
         let cursors = engine.consumers().filter(|(name, _)| &***name != EVENT_FEED_CONSUMER);
-        let acknowledged = cursors.map(|(_, cursor)| cursor).fold(applied, u64::min);
-        EventWatermarks { applied, oldest_cursor: engine.journal_start_cursor(), acknowledged }
+        let acknowledged_through = cursors.map(|(_, cursor)| cursor).fold(last_applied, u64::min);
+        EventWatermarks {
+            last_applied,
+            journal_start_cursor: engine.journal_start_cursor(),
+            acknowledged_through,
+        }
     }
 }
 
@@ -44,7 +48,7 @@ pub(super) struct JournalIndex {
     pub(super) retention_floor: u64,
     /// Missing events that no other replica could supply when this node last asked for them.
     pub(super) lost_events: RangeSet,
-    pub(super) damaged_segments: u64,
+    pub(super) damaged_segment_count: u64,
     pub(super) is_write_failing: bool,
     /// Segments by their first sequence number.
     segments: BTreeMap<u64, Segment>,
@@ -61,7 +65,7 @@ impl JournalIndex {
         self.segments.values()
     }
 
-    pub(super) fn queue(&self) -> Vec<Arc<EventBlock>> {
+    pub(super) fn queued_blocks(&self) -> Vec<Arc<EventBlock>> {
         self.queue.values().cloned().collect()
     }
 
@@ -99,9 +103,9 @@ impl JournalIndex {
         if first > self.retention_floor && self.first_stored(&(first..=last)).is_none() {
             return self.push(block);
         }
-        let new: Vec<SequenceRange> =
+        let new_ranges: Vec<SequenceRange> =
             self.stored_events.gaps(first.max(self.retention_floor + 1)..=last).collect();
-        new.iter().filter_map(|range| block.slice(range)).for_each(|part| self.push(part));
+        new_ranges.iter().filter_map(|range| block.slice(range)).for_each(|part| self.push(part));
     }
 
     fn push(&mut self, block: EventBlock) {
@@ -145,13 +149,14 @@ impl JournalIndex {
 
     /// Returns the sequence number after which the journal should hold every applied event.
     fn required_after(&self) -> u64 {
-        self.retention_floor.max(self.watermarks.oldest_cursor)
+        self.retention_floor.max(self.watermarks.journal_start_cursor)
     }
 
     /// Iterates over the ranges of events after `cursor` that the journal should hold but lacks, including
     /// `lost_events`.
     pub(super) fn gaps(&self, cursor: u64) -> impl Iterator<Item = SequenceRange> {
-        self.stored_events.gaps(self.required_after().max(cursor).saturating_add(1)..=self.watermarks.applied)
+        self.stored_events
+            .gaps(self.required_after().max(cursor).saturating_add(1)..=self.watermarks.last_applied)
     }
 
     /// Iterates over the gaps that another replica may still fill.
@@ -161,12 +166,12 @@ impl JournalIndex {
 
     /// Returns the error for a read of the applied event `sequence`, which the journal does not hold.
     pub(super) fn missing_event_error(&self, sequence: u64) -> JournalReadError {
-        let later = sequence..=self.watermarks.applied;
+        let later = sequence..=self.watermarks.last_applied;
         let pending = self.pending_gaps().find(|gap| *gap.end() >= sequence).map(|gap| *gap.start());
         match pending.into_iter().chain(self.first_stored(&later)).min() {
             Some(next) if next <= sequence => JournalReadError::Unavailable,
             Some(next) => JournalReadError::Missed { resume_after: next - 1 },
-            None => JournalReadError::Missed { resume_after: self.watermarks.applied },
+            None => JournalReadError::Missed { resume_after: self.watermarks.last_applied },
         }
     }
 
@@ -184,14 +189,14 @@ impl JournalIndex {
         // unacknowledged events.
         let unacknowledged_bytes = |segment: &Segment| {
             let count = segment.last - segment.first + 1;
-            let unacknowledged = segment.last.saturating_sub(self.watermarks.acknowledged).min(count);
+            let unacknowledged = segment.last.saturating_sub(self.watermarks.acknowledged_through).min(count);
             segment.bytes.saturating_mul(unacknowledged) / count
         };
         JournalStats {
             bytes: self.segments().map(|segment| segment.bytes).sum(),
             unacknowledged_bytes: self.segments().map(unacknowledged_bytes).sum(),
             missing_events: self.pending_gaps().map(|gap| gap.end() - gap.start() + 1).sum(),
-            damaged_segments: self.damaged_segments,
+            damaged_segments: self.damaged_segment_count,
             is_write_failing: self.is_write_failing,
         }
     }

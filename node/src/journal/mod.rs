@@ -31,7 +31,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::handle::Journal;
-use self::handle::{FLUSH_BYTES, SEGMENT_BYTES_MAX};
+use self::handle::{FLUSH_THRESHOLD_BYTES, SEGMENT_BYTES_MAX};
 use self::store::JournalStore;
 use crate::Config;
 use crate::replicas::Replicas;
@@ -88,7 +88,7 @@ pub struct JournalStats {
 }
 
 /// Writes the journal of `shard` into a new data directory, from `blocks` in ascending order. Events up to
-/// the sequence number `floor` are treated as no longer retained. Blocks the thread.
+/// the sequence number `retention_floor` are treated as no longer retained. Blocks the thread.
 ///
 /// # Errors
 /// Fails if `blocks` yields an error or a malformed block, and on I/O errors.
@@ -96,11 +96,11 @@ pub fn restore(
     disk: Arc<dyn Disk>,
     data_dir: &Path,
     shard: ShardId,
-    floor: u64,
+    retention_floor: u64,
     blocks: impl IntoIterator<Item = io::Result<EventBlock>>,
 ) -> io::Result<()> {
     let store = JournalStore::open(disk, data_dir, shard, SEGMENT_BYTES_MAX)?;
-    store.start_after(floor)?;
+    store.start_after(retention_floor)?;
     for block in blocks {
         let block = block?;
         if !block.is_well_formed() {
@@ -108,7 +108,7 @@ pub fn restore(
             return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
         }
         store.index().enqueue(block);
-        if store.index().queued_bytes() >= 8 * FLUSH_BYTES {
+        if store.index().queued_bytes() >= 8 * FLUSH_THRESHOLD_BYTES {
             store.flush()?;
         }
     }
@@ -135,11 +135,11 @@ pub(crate) async fn run(
     stop: CancellationToken,
 ) {
     let (peers, permits) = (&peers, &Semaphore::new(FETCH_CONCURRENCY));
-    let shards = replicas.run_for_each(|replica| async move {
+    let write_and_repair = replicas.run_for_each(|replica| async move {
         join(replica.journal.write_continuously(), repair::run(&replica, peers, permits)).await;
     });
     let maintenance = join(retention::run(&replicas, &disk, &config), scrub(&replicas));
-    stop.run_until_cancelled(join(shards, maintenance)).await;
+    stop.run_until_cancelled(join(write_and_repair, maintenance)).await;
 }
 
 /// Verifies the segments one at a time, so that damage is repaired while peers still have the events.
@@ -159,7 +159,7 @@ async fn scrub_journal(journal: &Journal) {
         return;
     }
     // Stop at the current end, or a busy shard would keep the others from being verified.
-    let (mut cursor, end) = (0, journal.store.index().watermarks.applied);
+    let (mut cursor, end) = (0, journal.store.index().watermarks.last_applied);
     while cursor < end
         && let Ok(Some(last)) = journal.run_blocking(move |store| store.scrub_after(cursor)).await
     {

@@ -134,8 +134,9 @@ impl Node {
         let unexpired = self.event_cursor_at(shard, expired_before).await?;
         let peer_floor = repair::highest_peer_retention_floor(&replica, &self.peers).await;
         let index = replica.journal.store.index();
-        let EventWatermarks { applied, oldest_cursor, acknowledged } = index.watermarks;
-        let cursor = unexpired.min(acknowledged).max(oldest_cursor).max(peer_floor.min(applied));
+        let EventWatermarks { last_applied, journal_start_cursor, acknowledged_through } = index.watermarks;
+        let cursor =
+            unexpired.min(acknowledged_through).max(journal_start_cursor).max(peer_floor.min(last_applied));
         Ok(index.skip_missed(cursor))
     }
 
@@ -146,7 +147,7 @@ impl Node {
         };
         let journal = &replica.journal;
         let mut low = self.oldest_event_cursor(shard).await?;
-        let mut high = journal.store.index().watermarks.applied;
+        let mut high = journal.store.index().watermarks.last_applied;
         // A binary search, since event times never decrease.
         while low < high {
             let middle = low.midpoint(high);
@@ -161,7 +162,7 @@ impl Node {
 
     /// Returns the state of each open replica's journal.
     pub fn journal_stats(&self) -> impl Iterator<Item = (ShardId, JournalStats)> {
-        self.replicas.all().into_iter().map(|replica| {
+        self.replicas.open_replicas().into_iter().map(|replica| {
             let stats = replica.journal.store.index().stats();
             (replica.shard, stats)
         })

@@ -22,7 +22,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// the timeout is well below that of the step.
 const GAPS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for asking peers which old events they have deleted. It is short, because a client is waiting.
-const FLOOR_TIMEOUT: Duration = Duration::from_millis(250);
+const RETENTION_FLOOR_TIMEOUT: Duration = Duration::from_millis(250);
 /// Maximum number of gaps (ranges of missing events) in a response.
 const GAPS_MAX: usize = 4_096;
 /// Initial backoff between attempts while a gap is neither filled nor known to be lost.
@@ -57,7 +57,7 @@ pub(crate) async fn handle_call(replica: &Replica, body: &[u8]) -> Result<Bytes,
         JournalRequest::Fetch(sequences) => {
             let (first_stored, applied, retention_floor) = {
                 let index = store.index();
-                (index.first_stored(&sequences), index.watermarks.applied, index.retention_floor)
+                (index.first_stored(&sequences), index.watermarks.last_applied, index.retention_floor)
             };
             let blocks = match first_stored {
                 Some(first) => {
@@ -79,7 +79,7 @@ pub(crate) async fn handle_call(replica: &Replica, body: &[u8]) -> Result<Bytes,
 
 /// Returns whether `node` has every event of the shard that this node holds. Also returns true if `node` runs
 /// an older release without a journal, because such a node keeps its events in the replicated state.
-pub(crate) async fn is_copied_to(replica: &Replica, peers: &PeerPool, node: NodeId) -> bool {
+pub(crate) async fn peer_has_all_local_events(replica: &Replica, peers: &PeerPool, node: NodeId) -> bool {
     let (body, deadline) = (codec::encode(&JournalRequest::Gaps).into(), Instant::now() + GAPS_TIMEOUT);
     match peers.call(node, replica.shard.0, call::JOURNAL, body, deadline).await {
         Ok(response) => codec::decode::<Vec<SequenceRange>>(&response).is_ok_and(|gaps| {
@@ -91,7 +91,7 @@ pub(crate) async fn is_copied_to(replica: &Replica, peers: &PeerPool, node: Node
 }
 
 /// Returns whether this node has every event of the shard that `node` can supply.
-pub(crate) async fn is_copied_from(replica: &Replica, peers: &PeerPool, node: NodeId) -> bool {
+pub(crate) async fn has_all_events_of_peer(replica: &Replica, peers: &PeerPool, node: NodeId) -> bool {
     let mut cursor = 0;
     while let Some(gap) = next_gap(replica, cursor) {
         if let Ok(_) | Err(FetchFailure::Failed) = fetch_from(replica, peers, node, &gap).await {
@@ -107,7 +107,7 @@ pub(crate) async fn is_copied_from(replica: &Replica, peers: &PeerPool, node: No
 
 /// Returns the highest sequence number up to which any connected Raft member has deleted old events.
 pub(super) async fn highest_peer_retention_floor(replica: &Replica, peers: &PeerPool) -> u64 {
-    let deadline = Instant::now() + FLOOR_TIMEOUT;
+    let deadline = Instant::now() + RETENTION_FLOOR_TIMEOUT;
     let fetch_floor = |node| async move {
         // No event has the sequence number 0, so this fetches only `applied` and `retention_floor`.
         let body = codec::encode(&JournalRequest::Fetch(0..=0)).into();
@@ -155,7 +155,7 @@ pub(super) enum FetchFailure {
 }
 
 /// Returns the sequence number up to which the requested events are lost, given all other members' responses.
-pub(super) fn lost_through(failures: &[FetchFailure]) -> u64 {
+pub(super) fn last_lost_sequence(failures: &[FetchFailure]) -> u64 {
     let (mut applied_by_all, mut dropped_by_any) = (u64::MAX, 0);
     for failure in failures {
         match *failure {
@@ -195,7 +195,7 @@ async fn fill_gap(replica: &Replica, peers: &PeerPool, gap: &SequenceRange) -> b
     // Mark events as lost only if the member list came from the Raft log. A list from the configuration may
     // omit a node that has the events.
     if members.log_index.is_some() {
-        let (first, last) = (*gap.start(), lost_through(&failures).min(*gap.end()));
+        let (first, last) = (*gap.start(), last_lost_sequence(&failures).min(*gap.end()));
         let mut index = journal.store.index();
         if index.lost_events.gaps(first..=last).next().is_some() {
             warn!(shard = %replica.shard, first, last, "no reachable node has these events; readers will miss them");

@@ -34,7 +34,7 @@ const NEWEST_SEGMENTS_KEPT: usize = 2;
 /// expired if it and all earlier segments are acknowledged and older than `max_age`.
 pub(super) fn expired_through(index: &JournalIndex, max_age: Duration, now: UnixMillis) -> u64 {
     let expired = index.segments().take_while(|segment| {
-        segment.last <= index.watermarks.acknowledged
+        segment.last <= index.watermarks.acknowledged_through
             && Duration::from_millis(now.since(segment.newest_at).0) >= max_age
     });
     expired.last().map_or(0, |segment| segment.last)
@@ -82,7 +82,7 @@ pub(super) fn plan_retention(
                 continue;
             }
             candidates.push(DropCandidate {
-                is_unacknowledged: segment.last > index.watermarks.acknowledged,
+                is_unacknowledged: segment.last > index.watermarks.acknowledged_through,
                 newest_at,
                 journal_position: position,
                 last_sequence: segment.last,
@@ -126,7 +126,7 @@ pub(super) async fn run(replicas: &Replicas, disk: &Arc<dyn Disk>, config: &Conf
     let (mut previous_bytes, mut next_space_check, mut next_warning) = (0, Instant::now(), Instant::now());
     loop {
         sleep(CHECK_INTERVAL).await;
-        let journals = Vec::from_iter(replicas.all().iter().map(|replica| replica.journal.clone()));
+        let journals = Vec::from_iter(replicas.open_replicas().iter().map(|replica| replica.journal.clone()));
         let bytes: u64 = journals.iter().map(|journal| journal.store.index().stats().bytes).sum();
         let mut shortage_bytes = 0;
         if bytes > 0 && (bytes != previous_bytes || Instant::now() >= next_space_check) {

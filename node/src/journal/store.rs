@@ -37,7 +37,7 @@ pub(super) struct JournalStore {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     /// Size at which a segment is sealed (closed to further writes).
-    segment_bytes: u64,
+    segment_bytes_max: u64,
     /// This lock is never held during I/O, so the shard's actor can take it without waiting for the disk.
     index: Mutex<JournalIndex>,
     /// Locked for every change to the files. Lock it before `index`.
@@ -65,13 +65,13 @@ impl JournalStore {
         disk: Arc<dyn Disk>,
         data_dir: &Path,
         shard: ShardId,
-        segment_bytes: u64,
+        segment_bytes_max: u64,
     ) -> io::Result<JournalStore> {
         let store = JournalStore {
             shard,
             disk,
             dir: journal_dir(data_dir, shard),
-            segment_bytes,
+            segment_bytes_max,
             index: Mutex::default(),
             files: Mutex::default(),
             frame_indexes: Mutex::default(),
@@ -230,12 +230,12 @@ impl JournalStore {
     }
 
     fn write_queue(&self, files: &mut FileState) -> io::Result<()> {
-        let queue = self.index().queue();
+        let queue = self.index().queued_blocks();
         let mut rest = queue.as_slice();
         while let Some(block) = rest.first() {
             let segment = self.segment_for(block);
             let free_bytes =
-                usize::try_from(self.segment_bytes.saturating_sub(segment.bytes)).unwrap_or(usize::MAX);
+                usize::try_from(self.segment_bytes_max.saturating_sub(segment.bytes)).unwrap_or(usize::MAX);
             let (blocks, later) = rest.split_at(segment::count_fitting(rest, free_bytes));
             self.append(segment, blocks).inspect_err(|_| self.abandon_segment(segment))?;
             rest = later;
@@ -252,7 +252,7 @@ impl JournalStore {
     fn segment_for(&self, block: &EventBlock) -> Segment {
         let EventBlock { first_sequence: first, newest_at, .. } = *block;
         let has_room = |segment: &Segment| {
-            segment.bytes + block.bytes.len() as u64 <= self.segment_bytes
+            segment.bytes + block.bytes.len() as u64 <= self.segment_bytes_max
                 && matches!(segment.status, SegmentStatus::Open(since) if newest_at.since(since) < SEGMENT_SPAN_MAX)
         };
         let previous = self.index().segment_containing(first - 1).filter(has_room);
@@ -437,7 +437,7 @@ impl JournalStore {
         );
         let mut index = self.index();
         index.remove_segment(segment);
-        index.damaged_segments += 1;
+        index.damaged_segment_count += 1;
         blocks.into_iter().for_each(|block| index.enqueue(block));
         self.flush_needed.notify_one();
         self.repair_needed.notify_one();

@@ -10,7 +10,7 @@ use raft::disk::SimDisk;
 use super::handle::QUEUED_BYTES_MAX;
 use super::index::EventWatermarks;
 use super::ranges::{RangeSet, SequenceRange};
-use super::repair::{FetchFailure, FetchResponse, JournalRequest, lost_through};
+use super::repair::{FetchFailure, FetchResponse, JournalRequest, last_lost_sequence};
 use super::*;
 use crate::fuzzing::random::SeededRng;
 
@@ -30,24 +30,24 @@ fn block_of(events: impl IntoIterator<Item = Event>) -> EventBlock {
     blocks.remove(0)
 }
 
-fn try_open(disk: &SimDisk) -> io::Result<JournalStore> {
+fn try_open_store(disk: &SimDisk) -> io::Result<JournalStore> {
     JournalStore::open(disk.process_handle(), Path::new("/data"), SHARD, SEGMENT_BYTES)
 }
 
-fn open(disk: &SimDisk) -> JournalStore {
-    try_open(disk).unwrap()
+fn open_store(disk: &SimDisk) -> JournalStore {
+    try_open_store(disk).unwrap()
 }
 
 /// Queues the events in `sequences` for writing as one block, as if the shard had just produced them.
 fn enqueue_applied(store: &JournalStore, sequences: SequenceRange) {
     let mut index = store.index();
-    index.watermarks.applied = index.watermarks.applied.max(*sequences.end());
+    index.watermarks.last_applied = index.watermarks.last_applied.max(*sequences.end());
     index.enqueue(block_of(sequences.map(event)));
 }
 
 /// Returns a journal with the events 1 to `last`, written ten at a time.
 fn store_with_events(disk: &SimDisk, last: u64) -> JournalStore {
-    let store = open(disk);
+    let store = open_store(disk);
     for first in (1..=last).step_by(10) {
         enqueue_applied(&store, first..=first + 9);
         store.flush().unwrap();
@@ -107,13 +107,13 @@ fn range_set_matches_a_set_of_numbers() {
 }
 
 #[test]
-fn stored_and_sent_bytes_are_stable() {
+fn journal_file_and_rpc_encodings_are_stable() {
     let payload = EventPayload::Erasure("ann".parse().unwrap());
     let block = block_of([Event { sequence: 5, occurred_at: UnixMillis(9), payload }]);
     let disk = SimDisk::new();
     restore(disk.process_handle(), Path::new("/data"), SHARD, 4, [Ok(block.clone())]).unwrap();
     disk.crash(0);
-    assert_eq!(open(&disk).index().retention_floor, 4);
+    assert_eq!(open_store(&disk).index().retention_floor, 4);
     let path = Path::new("/data/journal/3/00000000000000000005-00000000000000000005-9.events");
     assert_eq!(disk.files(), [Path::new("/data/journal/3/00000000000000000004.floor"), path]);
     let hex: String = disk.contents(path).iter().map(|byte| format!("{byte:02x}")).collect();
@@ -142,10 +142,10 @@ fn replay_queues_only_events_that_are_not_already_stored() {
     let floor = store.index().retention_floor;
     let bytes = store.index().stats().bytes;
     assert!((1..=50).contains(&floor));
-    let store = open(&disk);
+    let store = open_store(&disk);
     enqueue_applied(&store, 1..=101);
     let queued: Vec<_> =
-        store.index().queue().iter().map(|block| (block.first_sequence, block.event_count)).collect();
+        store.index().queued_blocks().iter().map(|block| (block.first_sequence, block.event_count)).collect();
     assert_eq!((queued, store.index().stats().bytes), (vec![(101, 1)], bytes));
     assert_all_readable(&store, floor + 1..=101);
     assert_eq!(store.read(&(1..=5), 1), Err(JournalReadError::Missed { resume_after: floor }));
@@ -161,7 +161,7 @@ fn gap_is_unavailable_until_it_is_filled_or_lost() {
     store.index().lost_events.insert(11..=15);
     assert_eq!(store.read(&(11..=40), 1), Err(JournalReadError::Missed { resume_after: 15 }));
     // Events up to 20 now count as missed, because the shard had no event consumer to store them for.
-    store.index().watermarks.oldest_cursor = 20;
+    store.index().watermarks.journal_start_cursor = 20;
     assert_eq!(store.read(&(11..=40), 1), Err(JournalReadError::Missed { resume_after: 20 }));
     enqueue_applied(&store, 11..=30);
     store.flush().unwrap();
@@ -172,17 +172,17 @@ fn gap_is_unavailable_until_it_is_filled_or_lost() {
 #[test]
 fn events_are_lost_only_if_dropped_or_absent_everywhere() {
     let not_stored = |applied, retention_floor| FetchFailure::NotStored { applied, retention_floor };
-    assert_eq!(lost_through(&[]), u64::MAX, "a single node");
-    assert_eq!(lost_through(&[not_stored(90, 0), not_stored(70, 0)]), 70);
-    assert_eq!(lost_through(&[not_stored(90, 0), FetchFailure::Unreachable]), 0);
-    assert_eq!(lost_through(&[not_stored(90, 20), FetchFailure::Unreachable]), 20);
-    assert_eq!(lost_through(&[not_stored(90, 20), FetchFailure::Failed]), 0);
+    assert_eq!(last_lost_sequence(&[]), u64::MAX, "a single node");
+    assert_eq!(last_lost_sequence(&[not_stored(90, 0), not_stored(70, 0)]), 70);
+    assert_eq!(last_lost_sequence(&[not_stored(90, 0), FetchFailure::Unreachable]), 0);
+    assert_eq!(last_lost_sequence(&[not_stored(90, 20), FetchFailure::Unreachable]), 20);
+    assert_eq!(last_lost_sequence(&[not_stored(90, 20), FetchFailure::Failed]), 0);
 }
 
 /// Appends events, repairs a damaged segment and deletes old segments, until a disk operation fails. Returns
 /// the sequence number of the last event that was flushed successfully.
 fn run_until_failure(disk: &SimDisk) -> u64 {
-    let Ok(store) = try_open(disk) else { return 0 };
+    let Ok(store) = try_open_store(disk) else { return 0 };
     for first in (1..=150).step_by(15) {
         enqueue_applied(&store, first..=first + 14);
         if store.flush().is_err() {
@@ -208,34 +208,34 @@ fn run_until_failure(disk: &SimDisk) -> u64 {
 
 #[test]
 fn power_loss_at_any_step_keeps_synced_events() {
-    for operations in 0.. {
+    for operation_count in 0.. {
         let mut is_finished = false;
         for seed in 0..12 {
             let disk = SimDisk::new();
-            disk.cut_power_after(operations);
+            disk.cut_power_after(operation_count);
             let synced = run_until_failure(&disk);
             is_finished = !disk.is_powered_off();
             disk.crash(seed);
             // Lose power during recovery too.
             disk.cut_power_after(seed / 2);
-            drop(try_open(&disk));
+            drop(try_open_store(&disk));
             disk.crash(seed + 100);
-            let store = open(&disk);
+            let store = open_store(&disk);
             let floor = store.index().retention_floor;
-            assert!(floor <= 100, "{operations} operations, seed {seed}");
+            assert!(floor <= 100, "{operation_count} operations, seed {seed}");
             let expected: Vec<u64> = (floor + 1..=synced).collect();
             assert_eq!(
                 readable_sequences(&store, floor + 1..=synced),
                 expected,
-                "{operations} operations, seed {seed}"
+                "{operation_count} operations, seed {seed}"
             );
             enqueue_applied(&store, 1..=160);
             store.flush().unwrap();
             disk.crash(seed);
-            assert_all_readable(&open(&disk), floor + 1..=160);
+            assert_all_readable(&open_store(&disk), floor + 1..=160);
         }
         if is_finished {
-            assert!(operations > 50, "{operations}");
+            assert!(operation_count > 50, "{operation_count}");
             break;
         }
     }
@@ -243,10 +243,10 @@ fn power_loss_at_any_step_keeps_synced_events() {
 
 #[test]
 fn failed_sync_loses_nothing() {
-    for (syncs, is_killed) in (0..20).flat_map(|syncs| [(syncs, false), (syncs, true)]) {
+    for (sync_count, is_killed) in (0..20).flat_map(|syncs| [(syncs, false), (syncs, true)]) {
         let disk = SimDisk::new();
-        let mut store = open(&disk);
-        disk.fail_sync_after(syncs);
+        let mut store = open_store(&disk);
+        disk.fail_sync_after(sync_count);
         for first in (1..=200).step_by(10) {
             enqueue_applied(&store, first..=first + 9);
             if store.flush().is_err() {
@@ -254,7 +254,7 @@ fn failed_sync_loses_nothing() {
                 assert_all_readable(&store, 1..=first + 9);
                 if is_killed {
                     disk.kill();
-                    store = open(&disk);
+                    store = open_store(&disk);
                     enqueue_applied(&store, first..=first + 9);
                 }
                 store.flush().unwrap();
@@ -262,13 +262,13 @@ fn failed_sync_loses_nothing() {
         }
         assert_eq!(disk.failed_syncs(), 1);
         assert!(!store.index().stats().is_write_failing);
-        disk.crash(syncs);
-        assert_all_readable(&open(&disk), 1..=200);
+        disk.crash(sync_count);
+        assert_all_readable(&open_store(&disk), 1..=200);
     }
 }
 
 #[test]
-fn full_disk_keeps_events_queued_and_allows_dropping() {
+fn full_disk_keeps_events_queued_until_old_segments_are_dropped() {
     let disk = SimDisk::new();
     let store = store_with_events(&disk, 90);
     let file_count = disk.files().len();
@@ -282,13 +282,13 @@ fn full_disk_keeps_events_queued_and_allows_dropping() {
     store.drop_through(50).unwrap();
     store.flush().unwrap();
     disk.crash(1);
-    assert_all_readable(&open(&disk), 51..=100);
+    assert_all_readable(&open_store(&disk), 51..=100);
 }
 
 #[tokio::test(start_paused = true)]
 async fn apply_waits_while_the_queue_is_over_its_limit() {
     let disk = SimDisk::new();
-    let journal = Journal::new(open(&disk), 1);
+    let journal = Journal::new(open_store(&disk), 1);
     let mut block = block_of([event(1)]);
     block.bytes.reserve(QUEUED_BYTES_MAX);
     journal.store.index().enqueue(block);
@@ -298,7 +298,7 @@ async fn apply_waits_while_the_queue_is_over_its_limit() {
     journal.wait_for_queue_space().await;
     assert!(journal.wait_for_queue_space().now_or_never().is_some());
     disk.crash(0);
-    assert_all_readable(&open(&disk), 1..=1);
+    assert_all_readable(&open_store(&disk), 1..=1);
 }
 
 #[test]
@@ -307,14 +307,14 @@ fn damaged_frame_loses_only_its_own_events() {
         let disk = SimDisk::new();
         drop(store_with_events(&disk, 60));
         disk.flip_bit(&files_with_suffix(&disk, suffix)[0], 50, 2);
-        let store = open(&disk);
-        store.index().watermarks.applied = 60;
+        let store = open_store(&disk);
+        store.index().watermarks.last_applied = 60;
         assert!(store.scrub_after(0).is_some());
         assert_eq!(store.index().stats().missing_events, 10, "{suffix}");
         store.flush().unwrap();
         assert_eq!(files_with_suffix(&disk, ".damaged"), Vec::<PathBuf>::new());
         disk.crash(0);
-        assert_eq!(readable_sequences(&open(&disk), 1..=60).len(), 50, "{suffix}");
+        assert_eq!(readable_sequences(&open_store(&disk), 1..=60).len(), 50, "{suffix}");
     }
 }
 
@@ -331,14 +331,14 @@ fn mutated_segment_never_yields_a_wrong_event() {
             3 | 4 => disk.open(&path).unwrap().write_at(offset as u64, &rng.next_bytes(100)).unwrap(),
             _ => disk.flip_bit(&path, offset, rng.next().to_le_bytes()[0]),
         }
-        let store = open(&disk);
-        store.index().watermarks.applied = 60;
+        let store = open_store(&disk);
+        store.index().watermarks.last_applied = 60;
         let readable_count = readable_sequences(&store, 1..=60).len() as u64;
         assert_eq!(store.index().stats().missing_events, 60 - readable_count, "seed {seed}");
         enqueue_applied(&store, 1..=60);
         store.flush().unwrap();
         disk.crash(seed);
-        assert_all_readable(&open(&disk), 1..=60);
+        assert_all_readable(&open_store(&disk), 1..=60);
     }
 }
 
@@ -354,13 +354,16 @@ fn segment_spans_at_most_an_hour() {
 fn retention_drops_acknowledged_segments_first() {
     // Both journals have five segments of 30 events. Consumers have acknowledged events only in the second.
     let journals = [0, 130].map(|acknowledged| {
-        let store = open(&SimDisk::new());
+        let store = open_store(&SimDisk::new());
         for first in (101..=250).step_by(30) {
             enqueue_applied(&store, first..=first + 29);
         }
         store.flush().unwrap();
-        store.index().watermarks =
-            EventWatermarks { applied: 250, oldest_cursor: 100, acknowledged: 100 + acknowledged };
+        store.index().watermarks = EventWatermarks {
+            last_applied: 250,
+            journal_start_cursor: 100,
+            acknowledged_through: 100 + acknowledged,
+        };
         Journal::new(store, 2)
     });
     let segment_bytes = journals[0].store.index().stats().bytes / 5;

@@ -18,7 +18,7 @@ use crate::shard::request::ShardOp;
 
 /// Timeout for one read or command while stock is rebalanced between lanes. A lane whose shard has no leader
 /// delays the other lanes by this long.
-pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const LANE_REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
 pub(super) struct LaneClient {
@@ -53,7 +53,7 @@ impl LaneClient {
     }
 
     /// Reads all lanes concurrently, and returns the results in lane order.
-    pub(super) async fn read_all(
+    pub(super) async fn read_all_lanes(
         &self,
         product: &ProductId,
         lane_count: u16,
@@ -115,7 +115,7 @@ impl LaneClient {
         lane: u16,
         command: Command,
     ) -> Result<(), SubmitError> {
-        self.submit(product, lane, command, Instant::now() + STEP_TIMEOUT).await
+        self.submit(product, lane, command, Instant::now() + LANE_REQUEST_TIMEOUT).await
     }
 
     async fn submit(
@@ -125,7 +125,7 @@ impl LaneClient {
         command: Command,
         deadline: Instant,
     ) -> Result<(), SubmitError> {
-        let _gate = timeout_at(deadline, self.backup_pause_lock.read())
+        let _backup_pause_guard = timeout_at(deadline, self.backup_pause_lock.read())
             .await
             .map_err(|_| SubmitError::Unavailable)?;
         let response = self.request(product, lane, ShardOp::Command(command, None), deadline).await?;

@@ -15,7 +15,7 @@ use futures_util::future::{join, join_all, join3};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::client::{LaneClient, STEP_TIMEOUT};
+use super::client::{LANE_REQUEST_TIMEOUT, LaneClient};
 use super::{LaneStats, PendingUnitsRequest};
 
 /// Minimum time between the starts of rounds. Under load, one round therefore serves the requests of all
@@ -34,10 +34,10 @@ pub(super) enum CoordinatorJob {
     Request(PendingUnitsRequest),
     /// Runs a round, because a lane may not exist yet, have outdated sale terms (such as the price), or be
     /// low on units.
-    Check,
-    /// Like `Check`, but also sends the other lanes' held and sold counts to lane 0, which reports the
+    CheckLanes,
+    /// Like `CheckLanes`, but also sends the other lanes' held and sold counts to lane 0, which reports the
     /// product's totals.
-    Report,
+    ReportUsage,
 }
 
 /// Units that were gathered in lane 0 for a stock reduction.
@@ -86,18 +86,18 @@ impl LaneCoordinator {
 
     /// Runs until the sender of `jobs` is dropped.
     pub(super) async fn run(mut self, mut jobs: mpsc::Receiver<CoordinatorJob>) {
-        let (mut backoff, mut next_round_at, mut is_immediate) = (None, Instant::now(), false);
+        let (mut backoff, mut next_round_at, mut should_skip_interval) = (None, Instant::now(), false);
         loop {
             if self.requests.is_empty() {
                 let job = match backoff {
                     Some(backoff) => {
-                        timeout(backoff, jobs.recv()).await.unwrap_or(Some(CoordinatorJob::Check))
+                        timeout(backoff, jobs.recv()).await.unwrap_or(Some(CoordinatorJob::CheckLanes))
                     }
                     None => jobs.recv().await,
                 };
                 job.into_iter().for_each(|job| self.accept_job(job));
             }
-            if !is_immediate && Instant::now() < next_round_at {
+            if !should_skip_interval && Instant::now() < next_round_at {
                 sleep_until(next_round_at).await;
             }
             if jobs.is_closed() {
@@ -115,7 +115,7 @@ impl LaneCoordinator {
             let is_finished = self.run_round().await;
             // Proving that the product is sold out takes two rounds, and fails if a lane gains units between
             // them. The second round therefore starts at once.
-            is_immediate = !is_immediate && !self.requests.is_empty();
+            should_skip_interval = !should_skip_interval && !self.requests.is_empty();
             backoff = (!is_finished)
                 .then(|| backoff.map_or(ROUND_INTERVAL, |backoff: Duration| BACKOFF_MAX.min(backoff * 2)));
         }
@@ -124,18 +124,21 @@ impl LaneCoordinator {
     fn accept_job(&mut self, job: CoordinatorJob) {
         match job {
             CoordinatorJob::Request(pending) => self.requests.push(pending),
-            CoordinatorJob::Check => {}
-            CoordinatorJob::Report => self.should_report_usage = true,
+            CoordinatorJob::CheckLanes => {}
+            CoordinatorJob::ReportUsage => self.should_report_usage = true,
         }
     }
 
     /// Runs one round. Returns whether every lane was read and no lane needed a change.
     async fn run_round(&mut self) -> bool {
-        let reads = self.client.read_all(&self.product, self.lane_count, Instant::now() + STEP_TIMEOUT).await;
+        let reads = self
+            .client
+            .read_all_lanes(&self.product, self.lane_count, Instant::now() + LANE_REQUEST_TIMEOUT)
+            .await;
         let is_any_missing = reads.iter().any(|read| matches!(read, Ok(None)));
         let views: Vec<Option<LaneView>> = reads.into_iter().map(|read| read.ok().flatten()).collect();
-        let versions = || views.iter().flatten().map(|view| view.terms_version);
-        let should_sync = is_any_missing || versions().min() != versions().max();
+        let terms_versions = || views.iter().flatten().map(|view| view.terms_version);
+        let should_sync_terms = is_any_missing || terms_versions().min() != terms_versions().max();
 
         let now = Instant::now();
         self.gathered_units.take_if(|kept| {
@@ -153,9 +156,9 @@ impl LaneCoordinator {
 
         let usage = self.usage_to_report(&views);
         let sync = async {
-            if should_sync {
+            if should_sync_terms {
                 // If this fails to update a lane, the next round notices and retries.
-                let _result = self.client.sync_terms(&self.product, now + STEP_TIMEOUT).await;
+                let _result = self.client.sync_terms(&self.product, now + LANE_REQUEST_TIMEOUT).await;
             }
         };
         let report = async {
@@ -171,7 +174,7 @@ impl LaneCoordinator {
         let is_balanced = plan.new_transfers.is_empty()
             && plan.unfinished_transfers.is_empty()
             && self.gathered_units.is_none();
-        is_balanced && views.iter().all(Option::is_some) && !should_sync && !self.should_report_usage
+        is_balanced && views.iter().all(Option::is_some) && !should_sync_terms && !self.should_report_usage
     }
 
     /// Performs the transfers of `plan`, and returns the new transfers that completed. The result omits
@@ -179,8 +182,8 @@ impl LaneCoordinator {
     async fn run_transfers(&self, plan: &RebalancePlan) -> Vec<LaneTransfer> {
         let unfinished =
             plan.unfinished_transfers.iter().map(|transfer| self.client.finish_transfer(transfer));
-        let new = plan.new_transfers.iter().map(|transfer| self.client.run_transfer(transfer));
-        let (resumed, results) = join(join_all(unfinished), join_all(new)).await;
+        let new_transfers = plan.new_transfers.iter().map(|transfer| self.client.run_transfer(transfer));
+        let (resumed, results) = join(join_all(unfinished), join_all(new_transfers)).await;
         for (transfer, result) in
             plan.unfinished_transfers.iter().zip(&resumed).chain(plan.new_transfers.iter().zip(&results))
         {

@@ -29,7 +29,7 @@ use crate::{Node, call};
 
 /// Interval between scans of the product cache. A scan does not wake the coordinator of an unchanged product.
 const SCAN_INTERVAL: Duration = Duration::from_millis(100);
-/// Minimum time between the [`CoordinatorJob::Report`] jobs of one product. Such a job checks the lanes and
+/// Minimum time between the [`CoordinatorJob::ReportUsage`] jobs of one product. Such a job checks the lanes and
 /// reports their stock counts to lane 0. If a lane needs work sooner, a check runs without a report.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum coordinators that one scan starts, so that a new leader does not read all its products at once.
@@ -50,7 +50,7 @@ pub(crate) struct LaneDispatcher {
 /// The handle of a coordinator on this node. Dropping the handle stops the coordinator.
 struct CoordinatorHandle {
     jobs: mpsc::Sender<CoordinatorJob>,
-    /// The sum of the lanes' stock versions when the last [`CoordinatorJob::Report`] was sent.
+    /// The sum of the lanes' stock versions when the last [`CoordinatorJob::ReportUsage`] was sent.
     reported_version: Option<u64>,
     next_report_at: Instant,
 }
@@ -130,11 +130,11 @@ impl LaneDispatcher {
             }
             // After every change, the coordinator reads all lanes. That also lets it finish any transfer of
             // units that an earlier leader started.
-            if now >= handle.next_report_at && handle.jobs.try_send(CoordinatorJob::Report).is_ok() {
+            if now >= handle.next_report_at && handle.jobs.try_send(CoordinatorJob::ReportUsage).is_ok() {
                 (handle.reported_version, handle.next_report_at) = (version, now + REPORT_INTERVAL);
-            } else if needs_round(&lanes) {
+            } else if needs_lane_check(&lanes) {
                 // If the queue is full, the queued jobs make the coordinator check the lanes anyway.
-                drop(handle.jobs.try_send(CoordinatorJob::Check));
+                drop(handle.jobs.try_send(CoordinatorJob::CheckLanes));
             }
         }
     }
@@ -163,7 +163,7 @@ impl LaneDispatcher {
 }
 
 /// Returns whether a lane is missing, has outdated sale terms, or is low on units.
-fn needs_round(lanes: &[Option<Arc<ProductView>>]) -> bool {
+fn needs_lane_check(lanes: &[Option<Arc<ProductView>>]) -> bool {
     let cached_lanes = || lanes.iter().flatten();
     let terms_versions = || cached_lanes().map(|lane| lane.lane.0.map(|share| share.terms_version));
     let average_available =
@@ -190,8 +190,8 @@ async fn forward_to_leader(
         response = call => response.ok(),
         _ = replaced => None,
     };
-    if let Some(Ok(bound)) = response.map(|response| codec::decode(&response)) {
+    if let Some(Ok(stock_bound)) = response.map(|response| codec::decode(&response)) {
         // The sender may have stopped waiting.
-        let _ignored = reply_to.send(bound);
+        let _ignored = reply_to.send(stock_bound);
     }
 }

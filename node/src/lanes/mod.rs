@@ -163,7 +163,7 @@ impl Node {
         lane_count: u16,
         deadline: Instant,
     ) -> Result<Vec<LaneView>, SubmitError> {
-        let reads = LaneClient::new(self).read_all(product, lane_count, deadline).await;
+        let reads = LaneClient::new(self).read_all_lanes(product, lane_count, deadline).await;
         reads.into_iter().filter_map(Result::transpose).collect()
     }
 }

@@ -14,8 +14,8 @@ use raft::types::NodeId;
 
 use crate::archive::Archive;
 use crate::failover::leadership;
+use crate::membership::change_step::{ChangeStep, LeaderView, PROMOTION_LAG_MAX, check_files_copied};
 use crate::membership::status;
-use crate::membership::step::{ChangeStep, LeaderView, PROMOTION_LAG_MAX, check_files_copied};
 use crate::replica::Replica;
 
 /// The state that the new node already has for a shard before it joins the shard's Raft group.
@@ -32,10 +32,10 @@ pub(crate) struct NewNodeState {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct MembershipChangeRequest {
     /// Nodes to remove. One of them is a voter until the new node is promoted.
-    pub(crate) outgoing: BTreeSet<NodeId>,
-    pub(crate) new: NodeId,
+    pub(crate) outgoing_nodes: BTreeSet<NodeId>,
+    pub(crate) new_node_id: NodeId,
     /// Peer address of the new node.
-    pub(crate) address: String,
+    pub(crate) new_node_address: String,
     /// Nodes that report a connection to the new node. The new node stays a learner until these nodes include
     /// a quorum of the remaining voters.
     pub(crate) connected_to_new: BTreeSet<NodeId>,
@@ -46,7 +46,7 @@ pub(crate) struct MembershipChangeRequest {
 
 /// Progress, in one shard, of replacing a node or of moving a replica to another node.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum ReplaceStage {
+pub enum ReplicaChangeStage {
     /// The new node has replaced the old one.
     Done,
     /// The new node is being added as a learner.
@@ -69,12 +69,12 @@ pub(crate) async fn take_replacement_step(
     peers: &PeerPool,
     archive: &Archive,
     request: &MembershipChangeRequest,
-) -> ReplaceStage {
+) -> ReplicaChangeStage {
     let view = match LeaderView::from_replica(replica, peers) {
         Ok(view) => view,
         Err(stage) => return stage,
     };
-    let (LeaderView { leader, members, connected, .. }, new) = (&view, request.new);
+    let (LeaderView { leader, members, connected, .. }, new) = (&view, request.new_node_id);
     if !members.contains(new)
         && let Some(stage) =
             check_new_node_state(new, request.new_node_state, status::shard_secret(replica).await)
@@ -83,12 +83,12 @@ pub(crate) async fn take_replacement_step(
     }
     let next_step =
         next_step(members, request, *leader, leadership::follower_lag(&replica.raft, new), connected);
-    if next_step.is_promoting(members)
+    if next_step.needs_files_copied(members)
         && let Err(stage) = check_files_copied(replica, peers, archive, new).await
     {
         return stage;
     }
-    let successors = Vec::from_iter(&(&members.all_voters() - &request.outgoing) & connected);
+    let successors = Vec::from_iter(&(&members.all_voters() - &request.outgoing_nodes) & connected);
     view.take_step(replica, next_step, successors).await
 }
 
@@ -100,12 +100,12 @@ pub(crate) fn check_new_node_state(
     new: NodeId,
     new_node_state: Option<NewNodeState>,
     secret: Option<[u8; 16]>,
-) -> Option<ReplaceStage> {
+) -> Option<ReplicaChangeStage> {
     let Some(new_node_state) = new_node_state else {
-        return Some(ReplaceStage::Waiting(format!("the state of node {new} was not queried")));
+        return Some(ReplicaChangeStage::Waiting(format!("the state of node {new} was not queried")));
     };
     let refuse_foreign = || {
-        ReplaceStage::Refused(format!(
+        ReplicaChangeStage::Refused(format!(
             "node {new} already has data from a different history: start it with an empty directory and an \
              unused id"
         ))
@@ -113,7 +113,7 @@ pub(crate) fn check_new_node_state(
     match (new_node_state.secret, secret) {
         _ if new_node_state.is_voter => Some(refuse_foreign()),
         (Some(theirs), Some(ours)) if theirs != ours => Some(refuse_foreign()),
-        (Some(_), None) => Some(ReplaceStage::Waiting(format!(
+        (Some(_), None) => Some(ReplicaChangeStage::Waiting(format!(
             "node {new} has state for this shard, but the leader has none yet"
         ))),
         _ => None,
@@ -128,29 +128,30 @@ fn next_step(
     lag: Option<u64>,
     connected: &BTreeSet<NodeId>,
 ) -> ChangeStep {
-    let MembershipChangeRequest { outgoing, new, address, connected_to_new, .. } = request;
-    let new = *new;
-    let refuse = |reason| ChangeStep::Report(ReplaceStage::Refused(reason));
-    let wait = |reason| ChangeStep::Report(ReplaceStage::Waiting(reason));
+    let MembershipChangeRequest { outgoing_nodes, new_node_id, new_node_address, connected_to_new, .. } =
+        request;
+    let new = *new_node_id;
+    let refuse = |reason| ChangeStep::Report(ReplicaChangeStage::Refused(reason));
+    let wait = |reason| ChangeStep::Report(ReplicaChangeStage::Waiting(reason));
     if members.is_joint() {
         return ChangeStep::Change(
             ChangeMembers::ReplaceAllVoters(members.target_voters()),
             false,
-            ReplaceStage::Swapping,
+            ReplicaChangeStage::Swapping,
         );
     }
     let voters = members.all_voters();
-    let mut outgoing_voters = voters.intersection(outgoing);
+    let mut outgoing_voters = voters.intersection(outgoing_nodes);
     // Remove outgoing non-voters: learners that were lost before promotion, and voters that were replaced.
     let non_voters: BTreeSet<NodeId> =
-        members.nodes().filter(|node| outgoing.contains(node) && !voters.contains(node)).collect();
+        members.nodes().filter(|node| outgoing_nodes.contains(node) && !voters.contains(node)).collect();
     let remove_non_voters =
         |stage| ChangeStep::Change(ChangeMembers::RemoveNodes(non_voters.clone()), false, stage);
     let old = match (outgoing_voters.next(), voters.contains(&new)) {
-        (None, true) if non_voters.is_empty() => return ChangeStep::Report(ReplaceStage::Done),
-        (None, true) => return remove_non_voters(ReplaceStage::Done),
+        (None, true) if non_voters.is_empty() => return ChangeStep::Report(ReplicaChangeStage::Done),
+        (None, true) => return remove_non_voters(ReplicaChangeStage::Done),
         (None, false) => {
-            return refuse(format!("neither node {new} nor any of {outgoing:?} is a member"));
+            return refuse(format!("neither node {new} nor any of {outgoing_nodes:?} is a member"));
         }
         (Some(_), true) => {
             return refuse(format!("node {new} is already a member: the new node needs an unused id"));
@@ -163,18 +164,20 @@ fn next_step(
         ));
     }
     if !non_voters.is_empty() {
-        return remove_non_voters(ReplaceStage::Adding);
+        return remove_non_voters(ReplicaChangeStage::Adding);
     }
-    let new_node = || BTreeMap::from([(new, BasicNode::new(address))]);
+    let new_node = || BTreeMap::from([(new, BasicNode::new(new_node_address))]);
     match members.addresses.get(&new) {
-        None => return ChangeStep::Change(ChangeMembers::AddNodes(new_node()), true, ReplaceStage::Adding),
-        Some(logged_address) if logged_address != address => {
-            return ChangeStep::Change(ChangeMembers::SetNodes(new_node()), true, ReplaceStage::Adding);
+        None => {
+            return ChangeStep::Change(ChangeMembers::AddNodes(new_node()), true, ReplicaChangeStage::Adding);
+        }
+        Some(logged_address) if logged_address != new_node_address => {
+            return ChangeStep::Change(ChangeMembers::SetNodes(new_node()), true, ReplicaChangeStage::Adding);
         }
         Some(_) => {}
     }
     if lag.is_none_or(|lag| lag > PROMOTION_LAG_MAX) {
-        return ChangeStep::Report(ReplaceStage::CatchingUp(lag));
+        return ChangeStep::Report(ReplicaChangeStage::CatchingUp(lag));
     }
     let mut target_voters = voters;
     target_voters.remove(&old);
@@ -192,13 +195,13 @@ fn next_step(
         return ChangeStep::TransferLeadership;
     }
     target_voters.insert(new);
-    ChangeStep::Change(ChangeMembers::ReplaceAllVoters(target_voters), false, ReplaceStage::Done)
+    ChangeStep::Change(ChangeMembers::ReplaceAllVoters(target_voters), false, ReplicaChangeStage::Done)
 }
 
 #[cfg(test)]
 pub(super) mod tests {
     use super::ChangeStep::{Change, Report};
-    use super::ReplaceStage::*;
+    use super::ReplicaChangeStage::*;
     use super::*;
 
     const OLD: NodeId = 2;
@@ -217,9 +220,9 @@ pub(super) mod tests {
 
     fn request() -> MembershipChangeRequest {
         MembershipChangeRequest {
-            outgoing: [OLD].into(),
-            new: NEW,
-            address: address(NEW),
+            outgoing_nodes: [OLD].into(),
+            new_node_id: NEW,
+            new_node_address: address(NEW),
             connected_to_new: [1, 2, 3].into(),
             new_node_state: None,
         }
@@ -297,7 +300,7 @@ pub(super) mod tests {
         };
         assert!(refused(&members(&[&[1, 3, 5]], &[])).contains("neither node 4 nor any of {2} is a member"));
         assert!(refused(&members(&[&[1, 2, NEW]], &[])).contains("node 4 is already a member"));
-        let elsewhere = MembershipChangeRequest { address: "elsewhere:1".into(), ..request() };
+        let elsewhere = MembershipChangeRequest { new_node_address: "elsewhere:1".into(), ..request() };
         let moved = next_step(&members(&[&[1, 2, 3]], &[NEW]), &elsewhere, 1, Some(0), &[1, 2, 3].into());
         assert!(matches!(moved, Change(ChangeMembers::SetNodes(_), true, Adding)));
     }
@@ -306,7 +309,7 @@ pub(super) mod tests {
     /// and others still have node 2.
     #[test]
     fn new_node_replaces_whichever_outgoing_node_is_a_voter() {
-        let request = MembershipChangeRequest { outgoing: [OLD, 5].into(), ..request() };
+        let request = MembershipChangeRequest { outgoing_nodes: [OLD, 5].into(), ..request() };
         let step_for = |members: &Members| next_step(members, &request, 1, Some(0), &[1, 3, 4].into());
         let voters = Change(ChangeMembers::ReplaceAllVoters([1, 3, NEW].into()), false, Done);
         assert_eq!(step_for(&members(&[&[1, 3, 5]], &[NEW])), voters);

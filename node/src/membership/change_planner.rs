@@ -59,7 +59,7 @@ pub(crate) fn plan_change(
         }
     }
     let nodes = layout.storage_nodes(&leaving);
-    check_counts(&layout, nodes.len(), request, cluster_report)?;
+    check_node_and_replica_counts(&layout, nodes.len(), request, cluster_report)?;
     let voters = Vec::from_iter(cluster_report.members.iter().map(Members::target_voters));
     let placement = placement::plan(&voters, &nodes, layout.replica_count);
     layout.preferred_leaders = placement.iter().map(|shard| shard.leader).collect();
@@ -141,7 +141,7 @@ fn add_nodes(
         return Err("no node was named; give the id and the peer address of each node to add".to_owned());
     }
     for (&id, peer) in nodes {
-        if layout.removed.contains(&id) || cluster_report.replacements.retired_nodes().contains(&id) {
+        if layout.removed_nodes.contains(&id) || cluster_report.replacements.retired_nodes().contains(&id) {
             return Err(format!(
                 "node {id} was removed or replaced, and its id cannot be reused: give the new node an unused id \
                  and an empty directory"
@@ -178,20 +178,21 @@ fn check_same_cluster(
     report: &NodeReport,
     cluster_report: &ClusterReport,
 ) -> Result<(), String> {
-    let (theirs, ours) = (report.members.len(), cluster_report.members.len());
-    if theirs != ours {
+    let (their_shard_count, our_shard_count) = (report.members.len(), cluster_report.members.len());
+    if their_shard_count != our_shard_count {
         // A member that has connected to the node remembers which data directory belongs to its node id. The
         // node therefore needs a new id if it restarts with an empty directory.
-        let is_id_used = cluster_report.reports.values().flatten().any(|other| other.connected.contains(&id));
+        let is_id_used =
+            cluster_report.reports.values().flatten().any(|other| other.connected_nodes.contains(&id));
         let suffix = if is_id_used { " and an unused id" } else { "" };
         return Err(format!(
-            "node {id} has {theirs} shards, but this cluster has {ours}: correct `cluster.shards` and start it \
+            "node {id} has {their_shard_count} shards, but this cluster has {our_shard_count}: correct `cluster.shards` and start it \
              with an empty directory{suffix}"
         ));
     }
     let is_known = |node| {
         layout.nodes.contains_key(&node)
-            || layout.removed.contains(&node)
+            || layout.removed_nodes.contains(&node)
             || cluster_report.replacements.retired_nodes().contains(&node)
     };
     let is_ours = |members: &Members| !members.contains(id) && members.nodes().all(is_known);
@@ -205,7 +206,7 @@ fn check_same_cluster(
     Ok(())
 }
 
-fn check_counts(
+fn check_node_and_replica_counts(
     layout: &ClusterLayout,
     storage_count: usize,
     request: &ClusterChange,

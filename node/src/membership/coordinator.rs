@@ -23,8 +23,8 @@ use tracing::{info, warn};
 
 use crate::archive::Archive;
 use crate::cluster_view::ClusterView;
-use crate::membership::change::ReplaceStage;
-use crate::membership::claim::ReplacementClaim;
+use crate::membership::change::ReplicaChangeStage;
+use crate::membership::change_exclusion::ReplacementClaim;
 use crate::membership::layout::{ActiveChange, ClusterLayout, PlannedMove};
 use crate::membership::replace::record_replacements;
 use crate::membership::requests::ChangeError;
@@ -51,7 +51,7 @@ const STAGES_TIMEOUT: Duration = Duration::from_millis(500);
 const RETIRE_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// The progress of each shard that has started to move to other nodes, keyed by shard number.
-pub(super) type MoveStages = BTreeMap<u16, ReplaceStage>;
+pub(super) type MoveStages = BTreeMap<u16, ReplicaChangeStage>;
 
 /// Records and carries out cluster changes. Clones share their state.
 #[derive(Clone)]
@@ -91,7 +91,7 @@ impl MembershipCoordinator {
     pub(crate) async fn handle_call(&self, shard: ShardId, kind: CallKind) -> Result<Bytes, Refusal> {
         Ok(Bytes::from(match kind {
             call::NODE_PLACEMENT_INFO => codec::encode(&self.local_report()),
-            call::ADVANCE_REPLICA_MOVE => codec::encode(&self.local_step(shard).await),
+            call::ADVANCE_REPLICA_MOVE => codec::encode(&self.advance_move_locally(shard).await),
             call::REPLICA_MOVE_PROGRESS => codec::encode(&*self.stages()),
             _ => return Err(Refusal::UnknownCallKind),
         }))
@@ -99,7 +99,7 @@ impl MembershipCoordinator {
 
     /// Reads the layout linearizably.
     pub(super) async fn read_layout(&self) -> Result<StoredLayout, ChangeError> {
-        match self.request(ShardOp::Query(Query::CasRegister)).await? {
+        match self.request_layout_shard(ShardOp::Query(Query::CasRegister)).await? {
             CommandResult::Done { response: ShardResponse::CasRegister(register), .. } => {
                 self.decode_and_publish_layout(&register)
             }
@@ -147,7 +147,10 @@ impl MembershipCoordinator {
     }
 
     async fn compare_and_set(&self, register: CasRegister) -> Result<bool, ChangeError> {
-        match self.request(ShardOp::Command(Command::SetCasRegister(Box::new(register)), None)).await? {
+        match self
+            .request_layout_shard(ShardOp::Command(Command::SetCasRegister(Box::new(register)), None))
+            .await?
+        {
             CommandResult::Done { .. } => Ok(true),
             CommandResult::Refused(engine::Refusal::Invalid(_)) => Err(ChangeError::Refused(
                 "the layout would be too large: use shorter addresses and zone names".to_owned(),
@@ -156,7 +159,7 @@ impl MembershipCoordinator {
         }
     }
 
-    async fn request(&self, op: ShardOp) -> Result<CommandResult, ChangeError> {
+    async fn request_layout_shard(&self, op: ShardOp) -> Result<CommandResult, ChangeError> {
         let result = Box::pin(self.router.request(LAYOUT_SHARD, op, Instant::now() + LAYOUT_TIMEOUT)).await;
         result.map_err(|error| ChangeError::Unavailable(format!("shard 0, which stores the layout: {error}")))
     }
@@ -171,7 +174,7 @@ impl MembershipCoordinator {
             ChangeError::Refused(format!("the layout cannot be read ({error}): upgrade this node"))
         })?;
         let LayoutAndClaim { layout, claim } = content.unwrap_or_default();
-        let layout = layout.filter(|layout| layout.cluster == self.config.cluster);
+        let layout = layout.filter(|layout| layout.cluster_name == self.config.cluster);
         if let Some(layout) = &layout {
             self.cluster_view.set_layout(layout.clone());
         }
@@ -199,10 +202,10 @@ impl MembershipCoordinator {
                 self.publish_layout_from_local_replica().await;
             }
             let Some(layout) = self.cluster_view.layout() else { continue };
-            if layout.removed.contains(&self.config.node) {
+            if layout.removed_nodes.contains(&self.config.node) {
                 self.registry.evict(&format!("node {} was removed from the cluster", self.config.node));
-            } else if !layout.removed.is_subset(&self.registry.retired_nodes()) {
-                let history = ReplacementHistory::from_retired(layout.removed.clone());
+            } else if !layout.removed_nodes.is_subset(&self.registry.retired_nodes()) {
+                let history = ReplacementHistory::from_retired(layout.removed_nodes.clone());
                 let update = ReplacementUpdate { history, started_pair: None };
                 if let Err(error) =
                     record_replacements(self.config.node, &self.registry, &self.peers, update).await
@@ -218,7 +221,7 @@ impl MembershipCoordinator {
         let Some(slot) = self.replicas.slot(LAYOUT_SHARD) else { return };
         let known_version = self.cluster_view.layout().map_or(0, |layout| layout.version);
         let newer = slot.inbox.inspect(move |core| {
-            let register = core.engine().cas_value();
+            let register = core.engine().cas_register();
             (register.version > known_version && !register.value.is_empty()).then(|| register.clone())
         });
         if let Some(register) = newer.await.flatten()
@@ -281,16 +284,16 @@ impl MembershipCoordinator {
             {
                 return;
             }
-            let mut stage = self.step_on_leader(shard).await;
-            if stage == ReplaceStage::Done {
+            let mut stage = self.advance_move_on_leader(shard).await;
+            if stage == ReplicaChangeStage::Done {
                 // Confirm the result, because a deposed leader can report an outdated membership, and nodes
                 // are permanently retired once all shards are done.
                 let confirmed = self.cluster_view.confirmed_members(shard).await;
                 if !confirmed.is_some_and(|members| planned.is_complete(&members)) {
-                    stage = ReplaceStage::Swapping;
+                    stage = ReplicaChangeStage::Swapping;
                 }
             }
-            let is_done = stage == ReplaceStage::Done;
+            let is_done = stage == ReplicaChangeStage::Done;
             self.stages().1.insert(shard.0, stage);
             if is_done {
                 return;
@@ -299,12 +302,12 @@ impl MembershipCoordinator {
         }
     }
 
-    async fn step_on_leader(&self, shard: ShardId) -> ReplaceStage {
+    async fn advance_move_on_leader(&self, shard: ShardId) -> ReplicaChangeStage {
         let Some(leader) = self.leader(shard) else {
-            return ReplaceStage::Waiting("no leader is known".to_owned());
+            return ReplicaChangeStage::Waiting("no leader is known".to_owned());
         };
         if leader == self.config.node {
-            return self.local_step(shard).await;
+            return self.advance_move_locally(shard).await;
         }
         let response = self.peers.call(
             leader,
@@ -317,11 +320,11 @@ impl MembershipCoordinator {
             Ok(response) => codec::decode(&response).map_err(|error| error.to_string()),
             Err(error) => Err(error.to_string()),
         };
-        stage.unwrap_or_else(ReplaceStage::Waiting)
+        stage.unwrap_or_else(ReplicaChangeStage::Waiting)
     }
 
-    async fn local_step(&self, shard: ShardId) -> ReplaceStage {
-        let wait = |reason: &str| ReplaceStage::Waiting(format!("node {} {reason}", self.config.node));
+    async fn advance_move_locally(&self, shard: ShardId) -> ReplicaChangeStage {
+        let wait = |reason: &str| ReplicaChangeStage::Waiting(format!("node {} {reason}", self.config.node));
         let Some(replica) = self.replicas.get(shard) else { return wait("no longer holds the shard") };
         match timeout_at(
             Instant::now() + STEP_TIMEOUT,

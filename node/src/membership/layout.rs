@@ -19,7 +19,7 @@ use crate::membership::placement::{self, StorageNodes};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ClusterLayout {
     /// The cluster's name. A restored cluster has a new name, so it ignores the layout in its backup.
-    pub cluster: String,
+    pub cluster_name: String,
     /// The version of the stored layout, or 0 if none is stored and this value comes from
     /// `ClusterLayout::derive`.
     pub version: u64,
@@ -32,10 +32,10 @@ pub struct ClusterLayout {
     pub change: Option<ActiveChange>,
     /// The nodes that were added by completed changes. A request to add such a node again is treated as a
     /// retry, not as reuse of its id.
-    pub added: BTreeSet<NodeId>,
+    pub added_nodes: BTreeSet<NodeId>,
     /// The nodes that have been removed or replaced. Every node that receives this layout marks these ids as
     /// retired, so that they can never be used again.
-    pub removed: BTreeSet<NodeId>,
+    pub removed_nodes: BTreeSet<NodeId>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -116,10 +116,11 @@ impl ClusterLayout {
             (node, LayoutNode { peer_address, http_address: String::new(), zone, role })
         });
         let voter_count = members.iter().map(|members| members.target_voters().len()).max();
-        let replicas = voter_count.and_then(|count| u16::try_from(count).ok()).filter(|&count| count > 0);
+        let replica_count =
+            voter_count.and_then(|count| u16::try_from(count).ok()).filter(|&count| count > 0);
         ClusterLayout {
-            cluster: config.cluster.clone(),
-            replica_count: replicas.unwrap_or(config.replica_count),
+            cluster_name: config.cluster.clone(),
+            replica_count: replica_count.unwrap_or(config.replica_count),
             nodes: nodes.collect(),
             ..ClusterLayout::default()
         }
@@ -136,17 +137,17 @@ impl ClusterLayout {
     pub(crate) fn complete_change(&mut self) {
         let Some(ActiveChange { joining, leaving, .. }) = self.change.take() else { return };
         self.nodes.retain(|node, _| !leaving.contains(node));
-        self.added.extend(joining);
-        self.added.retain(|node| self.nodes.contains_key(node));
-        self.removed.extend(leaving);
+        self.added_nodes.extend(joining);
+        self.added_nodes.retain(|node| self.nodes.contains_key(node));
+        self.removed_nodes.extend(leaving);
     }
 
     /// Replaces the `outgoing` nodes with `new`, also as preferred leaders.
     pub(crate) fn replace_nodes(&mut self, outgoing: &BTreeSet<NodeId>, new: NodeId, node: LayoutNode) {
         self.nodes.retain(|id, _| !outgoing.contains(id));
         self.nodes.insert(new, node);
-        self.added.retain(|id| !outgoing.contains(id));
-        self.removed.extend(outgoing);
+        self.added_nodes.retain(|id| !outgoing.contains(id));
+        self.removed_nodes.extend(outgoing);
         self.preferred_leaders
             .iter_mut()
             .filter(|leader| outgoing.contains(leader))
@@ -159,14 +160,14 @@ impl ClusterLayout {
         match request {
             ClusterChange::Add { nodes, replicas } => {
                 let is_added = |(id, peer): (&NodeId, &String)| {
-                    self.added.contains(id)
+                    self.added_nodes.contains(id)
                         && self.nodes.get(id).is_some_and(|node| node.peer_address == *peer)
                 };
                 !nodes.is_empty()
                     && nodes.iter().all(is_added)
                     && replicas.is_none_or(|replicas| replicas == self.replica_count)
             }
-            ClusterChange::Remove { node } => self.removed.contains(node),
+            ClusterChange::Remove { node } => self.removed_nodes.contains(node),
             ClusterChange::Rebalance { .. } => false,
         }
     }
@@ -185,8 +186,8 @@ impl ClusterLayout {
 /// it replaced.
 fn initially_empty_nodes(
     configured: &StorageNodes,
-    replicas: u16,
-    shards: u16,
+    replica_count: u16,
+    shard_count: u16,
     history: &ReplacementHistory,
 ) -> BTreeSet<NodeId> {
     let original_id_of = |node: NodeId| {
@@ -197,10 +198,10 @@ fn initially_empty_nodes(
     };
     let original_nodes: StorageNodes =
         configured.iter().map(|(&node, zone)| (original_id_of(node), zone.clone())).collect();
-    if original_nodes.len() < usize::from(replicas) {
+    if original_nodes.len() < usize::from(replica_count) {
         return BTreeSet::new();
     }
-    let initial_placement = placement::plan_initial(&original_nodes, replicas, shards);
+    let initial_placement = placement::plan_initial(&original_nodes, replica_count, shard_count);
     let is_empty =
         |node: &NodeId| initial_placement.iter().all(|shard| !shard.voters.contains(&original_id_of(*node)));
     configured.keys().copied().filter(is_empty).collect()

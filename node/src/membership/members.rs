@@ -11,7 +11,7 @@ use crate::replicas::Replicas;
 ///
 /// This function must not connect to new members, because a Raft learner replays old memberships, which have
 /// outdated addresses and removed nodes. The `cluster_view` module connects to them instead.
-pub(crate) fn publish(replicas: &Replicas, replica: &Replica, stored: &StoredMembership) -> bool {
+pub(crate) fn publish_membership(replicas: &Replicas, replica: &Replica, stored: &StoredMembership) -> bool {
     let Some((members, slot)) = Members::from_log(stored).zip(replicas.slot(replica.shard)) else {
         return false;
     };

@@ -3,17 +3,17 @@
 
 pub(crate) mod bootstrap;
 pub(crate) mod change;
+pub(crate) mod change_exclusion;
 mod change_planner;
-pub(crate) mod claim;
+mod change_step;
 pub(crate) mod coordinator;
 pub(crate) mod layout;
 pub(crate) mod members;
-mod moves;
 pub(crate) mod node_reports;
 pub(crate) mod placement;
 pub(crate) mod preflight;
 pub(crate) mod replace;
 pub(crate) mod requests;
+mod shard_moves;
 pub(crate) mod state_machine_upgrade;
 pub(crate) mod status;
-mod step;

@@ -22,7 +22,7 @@ use crate::membership::status::STATUS_TIMEOUT;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct NodeReport {
     pub(crate) node: LayoutNode,
-    pub(crate) connected: BTreeSet<NodeId>,
+    pub(crate) connected_nodes: BTreeSet<NodeId>,
     pub(crate) replacements: ReplacementHistory,
     /// For each shard, the newest Raft membership that the node knows.
     pub(crate) members: Vec<Members>,
@@ -62,7 +62,7 @@ impl MembershipCoordinator {
         let peer_address = self.config.members.get(&self.config.node).cloned().unwrap_or_default();
         NodeReport {
             node: LayoutNode { peer_address, http_address: self.config.http_address.clone(), zone, role },
-            connected: self.peers.connected_nodes().into_iter().collect(),
+            connected_nodes: self.peers.connected_nodes().into_iter().collect(),
             replacements: self.registry.replacements(),
             members: self.known_members(),
             layout_version: self.cluster_view.layout().map_or(0, |layout| layout.version),
@@ -107,14 +107,15 @@ impl MembershipCoordinator {
     pub(super) async fn fetch_joining_node_report(
         &self,
         node: NodeId,
-        peer: &str,
+        peer_address: &str,
     ) -> Result<NodeReport, String> {
         if node == self.config.node {
             return Ok(self.local_report());
         }
         let deadline = Instant::now() + STATUS_TIMEOUT;
         decode_report(
-            self.call_joining_node(node, peer, call::NODE_PLACEMENT_INFO, Bytes::new(), deadline).await,
+            self.call_joining_node(node, peer_address, call::NODE_PLACEMENT_INFO, Bytes::new(), deadline)
+                .await,
         )
     }
 
@@ -123,15 +124,17 @@ impl MembershipCoordinator {
     pub(super) async fn call_joining_node(
         &self,
         node: NodeId,
-        peer: &str,
+        peer_address: &str,
         kind: CallKind,
         body: Bytes,
         deadline: Instant,
     ) -> Result<Bytes, Error> {
-        if self.peers.connected_nodes().contains(&node) && self.peers.address(node).as_deref() == Some(peer) {
+        if self.peers.connected_nodes().contains(&node)
+            && self.peers.address(node).as_deref() == Some(peer_address)
+        {
             self.peers.call(node, 0, kind, body, deadline).await
         } else {
-            self.peers.call_via_temporary_connection(node, peer, kind, body, deadline).await
+            self.peers.call_via_temporary_connection(node, peer_address, kind, body, deadline).await
         }
     }
 }

@@ -20,14 +20,22 @@ pub(crate) struct ShardPlacement {
 
 /// Returns the initial placement of a new cluster. Every release must compute the same result, because each
 /// node computes it independently during bootstrap.
-pub(crate) fn plan_initial(nodes: &StorageNodes, replicas: u16, shards: u16) -> Vec<ShardPlacement> {
-    let leaders = nodes.keys().cycle().take(usize::from(shards));
-    plan(&Vec::from_iter(leaders.map(|&leader| BTreeSet::from([leader]))), nodes, replicas)
+pub(crate) fn plan_initial(
+    nodes: &StorageNodes,
+    replica_count: u16,
+    shard_count: u16,
+) -> Vec<ShardPlacement> {
+    let leaders = nodes.keys().cycle().take(usize::from(shard_count));
+    plan(&Vec::from_iter(leaders.map(|&leader| BTreeSet::from([leader]))), nodes, replica_count)
 }
 
 /// Returns a balanced placement on `nodes` that is close to the `current` voters of each shard. The number of
 /// replicas per shard is capped at the number of nodes. Without nodes, the result is empty.
-pub(crate) fn plan(current: &[BTreeSet<NodeId>], nodes: &StorageNodes, replicas: u16) -> Vec<ShardPlacement> {
+pub(crate) fn plan(
+    current: &[BTreeSet<NodeId>],
+    nodes: &StorageNodes,
+    replica_count: u16,
+) -> Vec<ShardPlacement> {
     if nodes.is_empty() {
         return Vec::new();
     }
@@ -36,8 +44,8 @@ pub(crate) fn plan(current: &[BTreeSet<NodeId>], nodes: &StorageNodes, replicas:
         .values()
         .enumerate()
         .map(|(node, zone)| nodes.values().position(|other| zone.is_some() && other == zone).unwrap_or(node));
-    let planner = Planner { zones: zones.collect(), current: voter_indexes(current, &ids) };
-    let voters = planner.place_replicas(usize::from(replicas).clamp(1, ids.len()));
+    let planner = Planner { zones: zones.collect(), current_voters: voter_indexes(current, &ids) };
+    let voters = planner.place_replicas(usize::from(replica_count).clamp(1, ids.len()));
     let leaders = planner.place_leaders(&voters);
     let placement = |(voters, leader): (Vec<usize>, usize)| ShardPlacement {
         voters: voters.into_iter().map(|node| ids[node]).collect(),
@@ -52,8 +60,8 @@ pub(crate) fn plan(current: &[BTreeSet<NodeId>], nodes: &StorageNodes, replicas:
 /// Panics if a shard has no voter.
 pub(crate) fn choose_leaders(voters: &[BTreeSet<NodeId>]) -> Vec<NodeId> {
     let ids = Vec::from_iter(BTreeSet::from_iter(voters.iter().flatten().copied()));
-    let planner = Planner { zones: (0..ids.len()).collect(), current: voter_indexes(voters, &ids) };
-    planner.place_leaders(&planner.current).into_iter().map(|node| ids[node]).collect()
+    let planner = Planner { zones: (0..ids.len()).collect(), current_voters: voter_indexes(voters, &ids) };
+    planner.place_leaders(&planner.current_voters).into_iter().map(|node| ids[node]).collect()
 }
 
 /// Converts each shard's `voters` to their indexes in `ids`. Leaves out the voters that are not in `ids`.
@@ -66,7 +74,7 @@ struct Planner {
     /// The zone of each node, as the position of the zone's first node.
     zones: Vec<usize>,
     /// The nodes that already hold each shard.
-    current: Vec<Vec<usize>>,
+    current_voters: Vec<Vec<usize>>,
 }
 
 impl Planner {
@@ -82,29 +90,29 @@ impl Planner {
         voters.iter().filter(|&&voter| self.zones[voter] == self.zones[node]).count()
     }
 
-    fn place_replicas(&self, replicas: usize) -> Vec<Vec<usize>> {
-        let mut placed = Assignment::new(self.current.clone(), self.zones.len());
-        for shard in 0..self.current.len() {
-            self.resize_and_spread(&mut placed, shard, replicas);
+    fn place_replicas(&self, replica_count: usize) -> Vec<Vec<usize>> {
+        let mut placed = Assignment::new(self.current_voters.clone(), self.zones.len());
+        for shard in 0..self.current_voters.len() {
+            self.resize_and_spread(&mut placed, shard, replica_count);
         }
         placed.balance(|shard, voters, from, to| {
             let keeps_spread = self.zones[from] == self.zones[to]
                 || self.voters_in_zone(voters, from) > self.voters_in_zone(voters, to);
             keeps_spread.then(|| {
-                let is_new = |node: &usize| !self.current[shard].contains(node);
+                let is_new = |node: &usize| !self.current_voters[shard].contains(node);
                 let copies = i8::from(is_new(&to)) - i8::from(is_new(&from));
                 let leader = self.round_robin_leader(shard);
                 (copies, from == leader, to != leader, voters.iter().filter(|node| is_new(node)).count())
             })
         });
-        placed.shards
+        placed.nodes_by_shard
     }
 
-    /// Gives `shard` exactly `replicas` nodes, as evenly over the zones as their sizes allow.
-    fn resize_and_spread(&self, placed: &mut Assignment, shard: usize, replicas: usize) {
+    /// Gives `shard` exactly `replica_count` nodes, as evenly over the zones as their sizes allow.
+    fn resize_and_spread(&self, placed: &mut Assignment, shard: usize, replica_count: usize) {
         let node_count = self.zones.len();
         loop {
-            let voters = &placed.shards[shard];
+            let voters = &placed.nodes_by_shard[shard];
             let rank = |&node: &usize| {
                 let distance = (node + node_count - self.round_robin_leader(shard)) % node_count;
                 (self.voters_in_zone(voters, node), placed.loads[node], distance)
@@ -112,8 +120,8 @@ impl Planner {
             let worst = voters.iter().copied().max_by_key(rank);
             let best = (0..node_count).filter(|node| !voters.contains(node)).min_by_key(rank);
             match (worst, best) {
-                (_, Some(best)) if voters.len() < replicas => placed.add(shard, best),
-                (Some(worst), _) if voters.len() > replicas => placed.remove(shard, worst),
+                (_, Some(best)) if voters.len() < replica_count => placed.add(shard, best),
+                (Some(worst), _) if voters.len() > replica_count => placed.remove(shard, worst),
                 (Some(worst), Some(best)) if rank(&worst).0 > rank(&best).0 + 1 => {
                     placed.remove(shard, worst)
                 }
@@ -129,7 +137,7 @@ impl Planner {
         let mut placed =
             Assignment::new(voters.iter().enumerate().map(preferred).collect(), self.zones.len());
         for (shard, voters) in voters.iter().enumerate() {
-            if placed.shards[shard].is_empty() {
+            if placed.nodes_by_shard[shard].is_empty() {
                 // Ties go to the lowest id. The order of `voters` depends on which replicas have just moved.
                 let leader = voters.iter().min_by_key(|&&node| (placed.loads[node], node));
                 placed.add(shard, *leader.expect("every shard has a voter"));
@@ -138,7 +146,7 @@ impl Planner {
         placed.balance(|shard, _, from, to| {
             voters[shard].contains(&to).then(|| from == self.round_robin_leader(shard))
         });
-        let mut leaders = placed.shards.concat();
+        let mut leaders = placed.nodes_by_shard.concat();
         separate_consecutive_leaders(&mut leaders, voters);
         leaders
     }
@@ -147,7 +155,7 @@ impl Planner {
 /// Swaps leaders between shards so that fewer consecutive shards have the same leader. A swap does not change
 /// how many shards each node leads.
 fn separate_consecutive_leaders(leaders: &mut [usize], voters: &[Vec<usize>]) {
-    let repeats = |leaders: &[usize]| leaders.windows(2).filter(|pair| pair[0] == pair[1]).count();
+    let count_repeats = |leaders: &[usize]| leaders.windows(2).filter(|pair| pair[0] == pair[1]).count();
     for second in 1..leaders.len() {
         if leaders[second] != leaders[second - 1] {
             continue;
@@ -158,9 +166,9 @@ fn separate_consecutive_leaders(leaders: &mut [usize], voters: &[Vec<usize>]) {
                 let can_swap =
                     own != theirs && voters[shard].contains(&theirs) && voters[other].contains(&own);
                 if can_swap && leaders[second] == leaders[second - 1] {
-                    let before = repeats(leaders);
+                    let before = count_repeats(leaders);
                     leaders.swap(shard, other);
-                    if repeats(leaders) >= before {
+                    if count_repeats(leaders) >= before {
                         leaders.swap(shard, other);
                     }
                 }
@@ -171,7 +179,7 @@ fn separate_consecutive_leaders(leaders: &mut [usize], voters: &[Vec<usize>]) {
 
 /// The nodes that each shard is assigned to, and the number of shards that each node has.
 struct Assignment {
-    shards: Vec<Vec<usize>>,
+    nodes_by_shard: Vec<Vec<usize>>,
     loads: Vec<usize>,
 }
 
@@ -184,19 +192,19 @@ struct Reassignment {
 }
 
 impl Assignment {
-    fn new(shards: Vec<Vec<usize>>, node_count: usize) -> Assignment {
+    fn new(nodes_by_shard: Vec<Vec<usize>>, node_count: usize) -> Assignment {
         let mut loads = vec![0; node_count];
-        shards.iter().flatten().for_each(|&node| loads[node] += 1);
-        Assignment { shards, loads }
+        nodes_by_shard.iter().flatten().for_each(|&node| loads[node] += 1);
+        Assignment { nodes_by_shard, loads }
     }
 
     fn add(&mut self, shard: usize, node: usize) {
-        self.shards[shard].push(node);
+        self.nodes_by_shard[shard].push(node);
         self.loads[node] += 1;
     }
 
     fn remove(&mut self, shard: usize, node: usize) {
-        self.shards[shard].retain(|&other| other != node);
+        self.nodes_by_shard[shard].retain(|&other| other != node);
         self.loads[node] -= 1;
     }
 
@@ -230,8 +238,9 @@ impl Assignment {
         let mut reached_by: Vec<Option<Reassignment>> = vec![None; self.loads.len()];
         let (mut queue, mut end) = (VecDeque::from([source]), source);
         while let Some(from) = queue.pop_front().filter(|_| self.loads[end] > least_load) {
-            let source_shards =
-                Vec::from_iter(self.shards.iter().enumerate().filter(|(_, nodes)| nodes.contains(&from)));
+            let source_shards = Vec::from_iter(
+                self.nodes_by_shard.iter().enumerate().filter(|(_, nodes)| nodes.contains(&from)),
+            );
             let mut reassignments = Vec::new();
             for to in (0..self.loads.len()).filter(|&to| to != source && reached_by[to].is_none()) {
                 let candidates = source_shards.iter().filter(|(_, nodes)| !nodes.contains(&to));

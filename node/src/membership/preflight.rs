@@ -35,10 +35,10 @@ struct MemberView {
 impl Node {
     /// Requests the status of every voter except `new` and the nodes that `new` replaces.
     pub(crate) async fn run_replacement_preflight(&self, old: NodeId, new: NodeId) -> ReplacementPreflight {
-        let replacements = self.registry.replacements();
+        let replacements = self.peer_registry.replacements();
         let mut skipped = replacements.nodes_to_remove(old, new).unwrap_or_default();
         skipped.extend([old, new]);
-        let members = self.coordinator.known_members();
+        let members = self.membership_coordinator.known_members();
         let mut preflight = ReplacementPreflight { members, replacements, responses: BTreeMap::new() };
         let deadline = Instant::now() + STATUS_TIMEOUT;
         // Responses may reveal more voters, so repeat until all are queried.
@@ -62,7 +62,7 @@ impl Node {
     async fn fetch_status(&self, node: NodeId, deadline: Instant) -> Result<PeerStatus, String> {
         let request = StatusRequest { include_secrets: false };
         if node == self.config.node {
-            let (http, peers, registry) = (&self.config.http_address, &self.peers, &self.registry);
+            let (http, peers, registry) = (&self.config.http_address, &self.peers, &self.peer_registry);
             return Ok(status::local_status(
                 node,
                 http,
@@ -155,7 +155,7 @@ impl ReplacementPreflight {
     /// A shard proceeds only if a quorum responds without counting the outgoing nodes or `new`. A shard that
     /// is already in joint consensus is always allowed to finish.
     pub(crate) fn wait_reasons(&self, outgoing: &BTreeSet<NodeId>, new: NodeId) -> Vec<Option<String>> {
-        let blocker = |members: &Members| {
+        let wait_reason = |members: &Members| {
             if members.is_joint() || is_complete(members, outgoing, new) {
                 return None;
             }
@@ -180,7 +180,7 @@ impl ReplacementPreflight {
                 ))
             })
         };
-        self.members.iter().map(blocker).collect()
+        self.members.iter().map(wait_reason).collect()
     }
 
     /// If every unfinished shard must wait, returns the first such shard's reason. Otherwise returns `None`.
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn replacing_lost_new_node_also_removes_its_predecessor() {
+    fn replacing_an_unfinished_replacement_also_removes_the_original_node() {
         let preflight = preflight(half_replaced_shards(), ReplacementHistory::from_pair(3, 4), &[1, 2], &[]);
         let outgoing = preflight.outgoing_nodes(4, 5).expect("valid replacement");
         assert_eq!(outgoing, [3, 4].into());
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn each_shard_uses_its_own_voters() {
+    fn quorum_is_checked_separately_for_each_shard() {
         // Node 2 is lost while node 4 is replacing node 3.
         let mut preflight =
             preflight(half_replaced_shards(), ReplacementHistory::from_pair(3, 4), &[1, 4], &[2, 3]);
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn shards_of_other_nodes_are_not_involved() {
+    fn replacement_ignores_shards_without_old_or_new_node() {
         let shards = vec![members(&[&[1, 2, 4]], &[]), members(&[&[5, 6, 7]], &[])];
         let preflight = preflight(shards, ReplacementHistory::from_pair(3, 4), &[1, 2], &[5, 6]);
         assert!(preflight.is_complete(&[3].into(), 4));
@@ -352,12 +352,12 @@ mod tests {
     }
 
     #[test]
-    fn five_nodes_need_three_remaining_voters() {
-        let global_blocker = |up: &[NodeId], down: &[NodeId]| {
+    fn replacement_among_five_voters_needs_three_others_to_respond() {
+        let wait_reason = |up: &[NodeId], down: &[NodeId]| {
             preflight(vec![members(&[&[1, 2, 3, 4, 5]], &[])], ReplacementHistory::default(), up, down)
                 .wait_reason_if_all_blocked(&[5].into(), 6)
         };
-        assert_eq!(global_blocker(&[1, 2, 3], &[4]), None);
-        assert!(global_blocker(&[1, 2, 5], &[3, 4]).is_some());
+        assert_eq!(wait_reason(&[1, 2, 3], &[4]), None);
+        assert!(wait_reason(&[1, 2, 5], &[3, 4]).is_some());
     }
 }

@@ -21,8 +21,8 @@ use tokio::time::Instant;
 use tracing::info;
 
 use crate::archive::Archive;
-use crate::membership::change::{self, MembershipChangeRequest, NewNodeState, ReplaceStage};
-use crate::membership::claim::ReplacementClaim;
+use crate::membership::change::{self, MembershipChangeRequest, NewNodeState, ReplicaChangeStage};
+use crate::membership::change_exclusion::ReplacementClaim;
 use crate::membership::layout::ClusterLayout;
 use crate::membership::preflight::{self, ReplacementPreflight};
 use crate::membership::status::{self, PeerShardStatus, PeerStatus, STATUS_TIMEOUT, StatusRequest};
@@ -47,7 +47,7 @@ pub struct NodeReplacement {
 pub struct ReplaceProgress {
     pub is_done: bool,
     /// How far the replacement has progressed in each shard of the old node.
-    pub shards: Vec<(ShardId, ReplaceStage)>,
+    pub shards: Vec<(ShardId, ReplicaChangeStage)>,
     /// Why the replacement is waiting, if it waits before the first shard starts or after the last one
     /// finishes.
     pub wait_reason: Option<String>,
@@ -70,85 +70,88 @@ impl Node {
     /// Fails if the replacement cannot proceed. Completed steps are not rolled back.
     pub async fn replace_node(&self, replacement: &NodeReplacement) -> Result<ReplaceProgress, ReplaceError> {
         let deadline = Instant::now() + REPLACE_TIMEOUT;
-        let NodeReplacement { old, new, .. } = *replacement;
+        let NodeReplacement { old, new: new_node_id, .. } = *replacement;
         if self.cluster_view.nodes().len() == 1 {
             return Err(ReplaceError::Refused(
                 "a single node cannot be replaced while it runs; stop it and move its data directory, or use \
                  `flashsale backup` and `flashsale restore`".to_owned(),
             ));
         }
-        if old == new {
+        if old == new_node_id {
             return Err(ReplaceError::Refused(format!(
-                "node {new} cannot replace itself: the new node needs an unused id"
+                "node {new_node_id} cannot replace itself: the new node needs an unused id"
             )));
         }
-        let (preflight, layout) =
-            tokio::join!(self.run_replacement_preflight(old, new), self.coordinator.layout_for_replacement());
-        let outgoing = preflight.outgoing_nodes(old, new).map_err(ReplaceError::Refused)?;
-        let is_complete = preflight.is_complete(&outgoing, new);
+        let (preflight, layout) = tokio::join!(
+            self.run_replacement_preflight(old, new_node_id),
+            self.membership_coordinator.layout_for_replacement()
+        );
+        let outgoing = preflight.outgoing_nodes(old, new_node_id).map_err(ReplaceError::Refused)?;
+        let is_complete = preflight.is_complete(&outgoing, new_node_id);
         let own_id = self.config.node;
-        if outgoing.contains(&own_id) || (own_id == new && !is_complete) {
+        if outgoing.contains(&own_id) || (own_id == new_node_id && !is_complete) {
             return Err(ReplaceError::WrongNode);
         }
         let (mut new_node_states, mut blockers) = (Vec::new(), Vec::new());
         let involved = (0..).map(ShardId).zip(&preflight.members);
-        let involved = involved.filter(|(_, members)| preflight::is_involved(members, &outgoing, new));
+        let involved =
+            involved.filter(|(_, members)| preflight::is_involved(members, &outgoing, new_node_id));
         let involved = Vec::from_iter(involved.map(|(shard, _)| shard));
         if !is_complete {
-            preflight.check_layout(layout.as_ref(), old, new).map_err(ReplaceError::Refused)?;
+            preflight.check_layout(layout.as_ref(), old, new_node_id).map_err(ReplaceError::Refused)?;
             new_node_states = self.check_new_node(replacement, &preflight).await?;
-            if let Some(reason) = preflight.wait_reason_if_all_blocked(&outgoing, new) {
+            if let Some(reason) = preflight.wait_reason_if_all_blocked(&outgoing, new_node_id) {
                 return Err(ReplaceError::Refused(reason));
             }
             let start = self.start_exclusively(replacement, &preflight, &outgoing, layout.as_ref(), deadline);
             if let Some(reason) = start.await? {
                 return Ok(waiting_progress(&involved, &reason));
             }
-            if !self.config.members.contains_key(&new) {
-                self.peers.set_address(new, &replacement.address);
+            if !self.config.members.contains_key(&new_node_id) {
+                self.peers.set_address(new_node_id, &replacement.address);
                 // Connecting fails only during shutdown, so the error is ignored.
                 drop(self.peers.connect_all());
             }
-            blockers = preflight.wait_reasons(&outgoing, new);
+            blockers = preflight.wait_reasons(&outgoing, new_node_id);
         }
-        let connected_to_new = preflight.nodes_connected_to(new);
+        let connected_to_new = preflight.nodes_connected_to(new_node_id);
         let step = |shard: ShardId| {
             let index = usize::from(shard.0);
-            let (address, new_node_state) =
+            let (new_node_address, new_node_state) =
                 (replacement.address.clone(), new_node_states.get(index).copied());
             let request = MembershipChangeRequest {
-                outgoing: outgoing.clone(),
-                new,
-                address,
+                outgoing_nodes: outgoing.clone(),
+                new_node_id,
+                new_node_address,
                 connected_to_new: connected_to_new.clone(),
                 new_node_state,
             };
             let blocker = blockers.get(index).cloned().flatten();
             async move {
                 match blocker {
-                    Some(blocker) => ReplaceStage::Waiting(blocker),
+                    Some(blocker) => ReplicaChangeStage::Waiting(blocker),
                     None => self.step_on_leader(shard, request, deadline).await,
                 }
             }
         };
         let steps: Vec<_> = involved.iter().copied().map(step).collect();
-        let stages: Vec<ReplaceStage> =
+        let stages: Vec<ReplicaChangeStage> =
             futures_util::stream::iter(steps).buffered(CONCURRENT_SHARDS_MAX).collect().await;
-        let shards: Vec<(ShardId, ReplaceStage)> = involved.into_iter().zip(stages).collect();
+        let shards: Vec<(ShardId, ReplicaChangeStage)> = involved.into_iter().zip(stages).collect();
         let refusal = shards.iter().find_map(|(shard, stage)| match stage {
-            ReplaceStage::Refused(reason) => Some(format!("{reason} (shard {shard})")),
+            ReplicaChangeStage::Refused(reason) => Some(format!("{reason} (shard {shard})")),
             _ => None,
         });
         if let Some(reason) = refusal {
             return Err(ReplaceError::Refused(reason));
         }
-        let all_done = shards.iter().all(|(_, stage)| *stage == ReplaceStage::Done);
+        let all_done = shards.iter().all(|(_, stage)| *stage == ReplicaChangeStage::Done);
         let mut wait_reason = None;
         if all_done {
             // Update the layout (the stored list of nodes) before retiring the old node. Retiring it unblocks
             // other cluster changes, and they must not start from the old layout.
-            wait_reason = match self.coordinator.record_replacement(replacement, &outgoing).await {
-                Ok(()) => self.retire_nodes(&preflight, outgoing, new, deadline).await,
+            wait_reason = match self.membership_coordinator.record_replacement(replacement, &outgoing).await {
+                Ok(()) => self.retire_nodes(&preflight, outgoing, new_node_id, deadline).await,
                 Err(error) => Some(error.to_string()),
             };
         }
@@ -171,8 +174,10 @@ impl Node {
         };
         let request = StatusRequest { include_secrets: true };
         let (body, deadline) = (Bytes::from(codec::encode(&request)), Instant::now() + STATUS_TIMEOUT);
-        let response =
-            self.coordinator.call_joining_node(*new, address, call::NODE_STATUS, body, deadline).await;
+        let response = self
+            .membership_coordinator
+            .call_joining_node(*new, address, call::NODE_STATUS, body, deadline)
+            .await;
         let response = response.map_err(|error| refuse(error.to_string()))?;
         let status = codec::decode::<PeerStatus>(&response).map_err(|error| refuse(error.to_string()))?;
         // If this node's configuration has another address for the new node, connections use that address, so
@@ -194,7 +199,7 @@ impl Node {
         };
         let new_node_states: Vec<NewNodeState> = status.shards.into_iter().map(new_node_state).collect();
         if !is_started {
-            let report = self.coordinator.fetch_joining_node_report(*new, address).await;
+            let report = self.membership_coordinator.fetch_joining_node_report(*new, address).await;
             if report.is_ok_and(|report| report.node.role == Role::Gateway) {
                 return Err(refuse(
                     "it is a gateway and holds no shards; give it the role \"storage\"".to_owned(),
@@ -218,7 +223,7 @@ impl Node {
         {
             let secret = slot.inbox.inspect(|core| core.engine().secret().copied()).await.flatten();
             let rejection = change::check_new_node_state(new, Some(*new_node_state), secret);
-            if let Some(ReplaceStage::Refused(reason)) = rejection.filter(|_| !members.contains(new)) {
+            if let Some(ReplicaChangeStage::Refused(reason)) = rejection.filter(|_| !members.contains(new)) {
                 return Err(ReplaceError::Refused(reason));
             }
         }
@@ -226,7 +231,7 @@ impl Node {
     }
 
     /// Like [`Node::record_start`], but prevents another cluster change (add, remove or rebalance) from
-    /// starting at the same time; see [`super::claim`].
+    /// starting at the same time; see [`super::change_exclusion`].
     async fn start_exclusively(
         &self,
         replacement: &NodeReplacement,
@@ -238,16 +243,18 @@ impl Node {
         let NodeReplacement { old, new, .. } = *replacement;
         let has_joined =
             preflight.members.iter().any(|members| members.log_index.is_some() && members.contains(new));
-        if has_joined || !self.coordinator.can_record_change() {
+        if has_joined || !self.membership_coordinator.can_record_change() {
             return self.record_start(replacement, preflight, outgoing, deadline).await;
         }
-        if let Some(reason) =
-            self.coordinator.set_claim(Some(ReplacementClaim::new(old, new)), layout, deadline).await?
+        if let Some(reason) = self
+            .membership_coordinator
+            .set_claim(Some(ReplacementClaim::new(old, new)), layout, deadline)
+            .await?
         {
             return Ok(Some(reason));
         }
         let recorded = self.record_start(replacement, preflight, outgoing, deadline).await;
-        let released = self.coordinator.set_claim(None, layout, deadline).await;
+        let released = self.membership_coordinator.set_claim(None, layout, deadline).await;
         Ok(recorded?.or(released?))
     }
 
@@ -298,13 +305,15 @@ impl Node {
         deadline: Instant,
     ) -> Result<Option<String>, String> {
         if node == self.config.node {
-            let result = record_replacements(node, &self.registry, &self.peers, update.clone()).await;
+            let result = record_replacements(node, &self.peer_registry, &self.peers, update.clone()).await;
             return result.map_err(|refusal| refusal.to_string());
         }
         let body = Bytes::from(codec::encode(update));
         let kind = call::REPLACEMENT_HISTORY;
         let response = match address {
-            Some(address) => self.coordinator.call_joining_node(node, address, kind, body, deadline).await,
+            Some(address) => {
+                self.membership_coordinator.call_joining_node(node, address, kind, body, deadline).await
+            }
             None => self.peers.call(node, 0, kind, body, deadline).await,
         };
         let response = response.map_err(|error| error.to_string())?;
@@ -316,10 +325,10 @@ impl Node {
         shard: ShardId,
         request: MembershipChangeRequest,
         deadline: Instant,
-    ) -> ReplaceStage {
-        let timed_out = || ReplaceStage::Waiting("the leader did not respond in time".into());
-        match (self.coordinator.leader(shard), self.replicas.get(shard)) {
-            (None, _) => ReplaceStage::Waiting("no leader is known".into()),
+    ) -> ReplicaChangeStage {
+        let timed_out = || ReplicaChangeStage::Waiting("the leader did not respond in time".into());
+        match (self.membership_coordinator.leader(shard), self.replicas.get(shard)) {
+            (None, _) => ReplicaChangeStage::Waiting("no leader is known".into()),
             (Some(leader), Some(replica)) if leader == self.config.node => {
                 let step = replica.while_open(change::take_replacement_step(
                     &replica,
@@ -333,7 +342,7 @@ impl Node {
                 let body = Bytes::from(codec::encode(&request));
                 match self.peers.call(leader, shard.0, call::REPLACEMENT_STEP, body, deadline).await {
                     Ok(response) => codec::decode(&response).unwrap_or_else(|_| timed_out()),
-                    Err(error) => ReplaceStage::Waiting(error.to_string()),
+                    Err(error) => ReplicaChangeStage::Waiting(error.to_string()),
                 }
             }
         }
@@ -350,21 +359,21 @@ impl Node {
         deadline: Instant,
     ) -> Option<String> {
         let mut other_members: BTreeSet<NodeId> =
-            self.coordinator.known_members().iter().flat_map(Members::all_voters).collect();
+            self.membership_coordinator.known_members().iter().flat_map(Members::all_voters).collect();
         other_members.extend(preflight.voters());
         other_members.insert(new);
         other_members.retain(|node| !outgoing.contains(node) && *node != self.config.node);
-        let history = preflight.replacements.clone().merge(&self.registry.replacements());
+        let history = preflight.replacements.clone().merge(&self.peer_registry.replacements());
         let update = ReplacementUpdate {
             history: history.merge(&ReplacementHistory::from_retired(outgoing.clone())),
             started_pair: None,
         };
-        let mut without_replicas = &(&self.cluster_view.nodes() - &other_members) - &outgoing;
-        without_replicas.remove(&self.config.node);
+        let mut nodes_without_replicas = &(&self.cluster_view.nodes() - &other_members) - &outgoing;
+        nodes_without_replicas.remove(&self.config.node);
         let send = |node: NodeId| self.send_history_update(node, None, &update, deadline);
         let (results, _) = tokio::join!(
             join_all(other_members.iter().copied().map(send)),
-            join_all(without_replicas.into_iter().map(send))
+            join_all(nodes_without_replicas.into_iter().map(send))
         );
         let persisted_on =
             other_members.iter().zip(&results).filter(|(_, result)| result.is_ok()).map(|(&node, _)| node);
@@ -380,7 +389,7 @@ impl Node {
 }
 
 fn waiting_progress(shards: &[ShardId], reason: &str) -> ReplaceProgress {
-    let shards = shards.iter().map(|&shard| (shard, ReplaceStage::Waiting(reason.to_owned())));
+    let shards = shards.iter().map(|&shard| (shard, ReplicaChangeStage::Waiting(reason.to_owned())));
     ReplaceProgress { is_done: false, shards: shards.collect(), wait_reason: Some(reason.to_owned()) }
 }
 
@@ -391,7 +400,7 @@ fn subject_phrase(nodes: &BTreeSet<NodeId>) -> String {
 }
 
 /// Handles a peer's request to take the next membership change step in a shard.
-pub(crate) async fn handle_request(
+pub(crate) async fn handle_replacement_step(
     replica: &Replica,
     peers: &PeerPool,
     archive: &Archive,

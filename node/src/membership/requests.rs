@@ -12,15 +12,15 @@ use tokio::time::timeout;
 use tracing::info;
 
 use crate::Node;
-use crate::membership::change::ReplaceStage;
+use crate::membership::change::ReplicaChangeStage;
+use crate::membership::change_exclusion::ReplacementClaim;
 use crate::membership::change_planner;
-use crate::membership::claim::ReplacementClaim;
 use crate::membership::coordinator::{MembershipCoordinator, MoveStages, StoredLayout};
 use crate::membership::layout::{ActiveChange, ClusterChange, ClusterLayout, LayoutNode};
 use crate::membership::replace::NodeReplacement;
 
 /// Maximum attempts to plan a request while concurrent requests keep changing the layout.
-const ATTEMPTS_MAX: usize = 3;
+const PLAN_ATTEMPTS_MAX: usize = 3;
 /// Timeout for reading the layout during a node replacement. It is short, so that most of the replacement
 /// request's time is left for changing the shards' Raft memberships.
 const REPLACEMENT_READ_TIMEOUT: Duration = Duration::from_secs(1);
@@ -40,7 +40,7 @@ pub struct ShardMove {
     pub shard: ShardId,
     pub from: BTreeSet<NodeId>,
     pub to: BTreeSet<NodeId>,
-    pub stage: ReplaceStage,
+    pub stage: ReplicaChangeStage,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -65,7 +65,7 @@ impl Node {
         request: &ClusterChange,
         is_dry_run: bool,
     ) -> Result<ChangeProgress, ChangeError> {
-        Box::pin(self.coordinator.submit_change(request, is_dry_run)).await
+        Box::pin(self.membership_coordinator.submit_change(request, is_dry_run)).await
     }
 
     /// Returns the newest layout that this node knows, and the progress of any change under way. Needs no
@@ -77,7 +77,7 @@ impl Node {
     /// # Errors
     /// Fails if this node knows no node of the cluster.
     pub async fn cluster_layout(&self) -> Result<(ClusterLayout, ChangeProgress), ChangeError> {
-        let coordinator = &self.coordinator;
+        let coordinator = &self.membership_coordinator;
         let mut layout = match self.cluster_view.layout() {
             Some(layout) => ClusterLayout::clone(&layout),
             None => coordinator.derive_layout(&coordinator.known_members()),
@@ -102,12 +102,12 @@ impl MembershipCoordinator {
         request: &ClusterChange,
         is_dry_run: bool,
     ) -> Result<ChangeProgress, ChangeError> {
-        let done = || ChangeProgress { change: Some(request.clone()), ..idle_progress() };
-        for _ in 0..ATTEMPTS_MAX {
+        let completed_progress = || ChangeProgress { change: Some(request.clone()), ..idle_progress() };
+        for _ in 0..PLAN_ATTEMPTS_MAX {
             let stored = self.read_layout().await?;
             match &stored.layout {
                 Some(layout) if layout.is_in_progress(request) => return Ok(self.progress(layout).await),
-                Some(layout) if layout.has_completed(request) => return Ok(done()),
+                Some(layout) if layout.has_completed(request) => return Ok(completed_progress()),
                 _ => {}
             }
             if let Some(reason) = stored.claim.and_then(ReplacementClaim::conflict_reason) {
@@ -121,7 +121,7 @@ impl MembershipCoordinator {
                 Err(_) if self.read_layout().await?.version != stored.version => continue,
                 Err(error) => return Err(error),
             };
-            let Some(change) = layout.change.clone() else { return Ok(done()) };
+            let Some(change) = layout.change.clone() else { return Ok(completed_progress()) };
             let needs_no_moves = stored.layout.as_ref().is_none_or(|stored| stored.change.is_none())
                 && change.leaving.is_empty()
                 && change.moves.iter().zip(&members).all(|(planned, members)| planned.is_complete(members));
@@ -136,12 +136,12 @@ impl MembershipCoordinator {
                 layout.complete_change();
             }
             if stored.layout.as_ref() == Some(&layout) {
-                return Ok(done());
+                return Ok(completed_progress());
             }
             if self.write_layout(stored.version, &mut layout).await? {
                 info!(change = %request, "cluster change recorded");
                 return Ok(if needs_no_moves {
-                    done()
+                    completed_progress()
                 } else {
                     change_progress(&change, &members, &MoveStages::new())
                 });
@@ -170,15 +170,16 @@ impl MembershipCoordinator {
             derived.nodes.retain(|&node, _| holds_replicas(node) || !joining_nodes.contains_key(&node));
             derived
         });
-        joining_nodes.retain(|node, _| !current.nodes.contains_key(node) && !current.removed.contains(node));
+        joining_nodes
+            .retain(|node, _| !current.nodes.contains_key(node) && !current.removed_nodes.contains(node));
         let cluster_report = self.collect_cluster_report(current.nodes.keys().copied(), &joining_nodes).await;
         if let Some(shard) = cluster_report.members.iter().position(|members| members.log_index.is_none()) {
             return Err(ChangeError::Unavailable(format!("no replica of shard {shard} has responded yet")));
         }
         let layout =
             change_planner::plan_change(&current, request, &cluster_report).map_err(ChangeError::Refused)?;
-        let mut logged = cluster_report.members.iter().flat_map(Members::all_voters);
-        match logged.find(|node| stored.is_none() && !current.nodes.contains_key(node)) {
+        let mut voters = cluster_report.members.iter().flat_map(Members::all_voters);
+        match voters.find(|node| stored.is_none() && !current.nodes.contains_key(node)) {
             Some(node) => {
                 Err(ChangeError::Unavailable(format!("this node has not learned of node {node} yet")))
             }
@@ -264,8 +265,8 @@ fn change_progress(change: &ActiveChange, members: &[Members], stages: &MoveStag
     for (shard, (planned, members)) in (0..).zip(change.moves.iter().zip(members)) {
         let stage = match stages.get(&shard) {
             Some(stage) => stage.clone(),
-            None if planned.is_complete(members) => ReplaceStage::Done,
-            None => ReplaceStage::Waiting("queued".to_owned()),
+            None if planned.is_complete(members) => ReplicaChangeStage::Done,
+            None => ReplicaChangeStage::Waiting("queued".to_owned()),
         };
         if planned.from != planned.to {
             moves.push(ShardMove {
@@ -274,7 +275,7 @@ fn change_progress(change: &ActiveChange, members: &[Members], stages: &MoveStag
                 to: planned.to.clone(),
                 stage,
             });
-        } else if let ReplaceStage::Waiting(reason) = stage {
+        } else if let ReplicaChangeStage::Waiting(reason) = stage {
             wait_reason = wait_reason.or_else(|| Some(format!("shard {shard}: {reason}")));
         }
     }

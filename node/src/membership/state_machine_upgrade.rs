@@ -39,14 +39,14 @@ pub(crate) async fn run(
     stop: CancellationToken,
 ) {
     stop.run_until_cancelled(
-        replicas.run_for_each(|replica| upgrade(replica, &peers, max_state_machine_version)),
+        replicas.run_for_each(|replica| upgrade_shard(replica, &peers, max_state_machine_version)),
     )
     .await;
 }
 
 /// Tries to activate `max_state_machine_version` whenever this node leads the shard. Returns once the shard
 /// runs that version.
-async fn upgrade(replica: Arc<Replica>, peers: &PeerPool, max_state_machine_version: u16) {
+async fn upgrade_shard(replica: Arc<Replica>, peers: &PeerPool, max_state_machine_version: u16) {
     let (mut leader_info, mut backoff) = (replica.leader_info.clone(), BACKOFF_MIN);
     while leader_info.wait_for(Option::is_some).await.is_ok()
         && replica.stats.active_state_machine_version() < max_state_machine_version
@@ -73,7 +73,7 @@ async fn try_upgrade(replica: &Replica, peers: &PeerPool, max_state_machine_vers
     let agreed_version = versions.values().copied().fold(max_state_machine_version, u16::min);
     let (shard, active_version) = (replica.shard, replica.stats.active_state_machine_version());
     if agreed_version > active_version {
-        activate(replica, agreed_version).await;
+        activate_version(replica, agreed_version).await;
     } else if replica.stats.set_agreed_state_machine_version(agreed_version) {
         info!(
             %shard,
@@ -94,7 +94,7 @@ async fn fetch_version(peers: &PeerPool, node: NodeId, deadline: Instant) -> Opt
 }
 
 /// Proposes the activation of `version`. If leadership is lost meanwhile, the next leader repeats the check.
-async fn activate(replica: &Replica, version: u16) {
+async fn activate_version(replica: &Replica, version: u16) {
     let leader_info = replica.leader_info.borrow().clone();
     let Some(leader_info) = leader_info else { return };
     let request = LeaderRequest {

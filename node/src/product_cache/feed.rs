@@ -212,9 +212,14 @@ impl ProductCache {
         page
     }
 
-    /// Stores the products of another node's page. Pass `completed` with the last page of a series. It must
+    /// Stores the products of another node's page. Pass `completed_summary` with the last page of a series. It must
     /// be the oldest summary among the series' pages, because a product can change after its page was read.
-    pub(crate) fn apply_changes(&self, shard: ShardId, page: ChangesPage, completed: Option<ShardSummary>) {
+    pub(crate) fn apply_changes(
+        &self,
+        shard: ShardId,
+        page: ChangesPage,
+        completed_summary: Option<ShardSummary>,
+    ) {
         let has_parts = !page.parts.is_empty();
         let mut state = self.write();
         for part in page.parts {
@@ -222,7 +227,7 @@ impl ProductCache {
             // with a replica of its shard log that.
             state.insert(part, false);
         }
-        if let Some(summary) = completed {
+        if let Some(summary) = completed_summary {
             state.feed(shard).advance(summary, None);
         }
         self.finish_write(state, has_parts);

@@ -28,7 +28,7 @@ use crate::changes::ChangeTracker;
 pub struct ProductCache {
     state: RwLock<CacheState>,
     /// Whether any product has more than one lane. While this is false, `lane_count` skips the lock.
-    has_lanes: AtomicBool,
+    has_multi_lane_products: AtomicBool,
     changes: ChangeTracker,
 }
 
@@ -84,7 +84,7 @@ impl ProductCache {
             (None, None) => self.products(after, limit),
             (None, Some(group)) => {
                 let state = self.read();
-                let members = group.members(&state.products, after);
+                let members = group.products_in(&state.products, after);
                 members.filter_map(|entry| entry.merged.clone()).take(limit).collect()
             }
             (Some(sku), _) => {
@@ -126,7 +126,7 @@ impl ProductCache {
 
     /// Returns the product's number of lanes, or 1 if the product is unknown.
     pub fn lane_count(&self, product: &ProductId) -> u16 {
-        if !self.has_lanes.load(Ordering::Relaxed) {
+        if !self.has_multi_lane_products.load(Ordering::Relaxed) {
             return 1;
         }
         self.read().products.get(product).map_or(1, CachedProduct::lane_count)
@@ -145,18 +145,18 @@ impl ProductCache {
     /// Stores the changes of the local replica of `shard`.
     pub(crate) fn update(&self, shard: ShardId, update: ReplicaUpdate) -> UpdateResult {
         let ReplicaUpdate { summary, views, sales_stats, reservations, is_snapshot } = update;
-        let index = summary.applied_index;
+        let applied_index = summary.applied_index;
         // Allocate before taking the lock, to hold the lock for less time.
         let views: Vec<Arc<ProductView>> = views.into_iter().map(Arc::new).collect();
         let has_views = !views.is_empty();
         let mut newly_frozen = Vec::new();
         let mut state = self.write();
         for view in views {
-            let part = ShardProductPart { shard, changed_at_index: index, view, sales_stats: None };
+            let part = ShardProductPart { shard, changed_at_index: applied_index, view, sales_stats: None };
             newly_frozen.extend(state.insert(part, !is_snapshot));
         }
         for (product, sales_stats) in sales_stats {
-            state.set_sales_stats(shard, index, &product, sales_stats);
+            state.set_sales_stats(shard, applied_index, &product, sales_stats);
         }
         let feed = state.feed(shard);
         feed.advance(summary, reservations);
@@ -169,10 +169,10 @@ impl ProductCache {
     }
 
     fn finish_write(&self, state: RwLockWriteGuard<'_, CacheState>, has_changed_products: bool) {
-        // Every reservation and purchase request reads `has_lanes`, so write it only once to avoid cache line
+        // Every reservation and purchase request reads `has_multi_lane_products`, so write it only once to avoid cache line
         // contention.
-        if !state.products_with_lanes.is_empty() && !self.has_lanes.load(Ordering::Relaxed) {
-            self.has_lanes.store(true, Ordering::Relaxed);
+        if !state.products_with_lanes.is_empty() && !self.has_multi_lane_products.load(Ordering::Relaxed) {
+            self.has_multi_lane_products.store(true, Ordering::Relaxed);
         }
         drop(state);
         if has_changed_products {

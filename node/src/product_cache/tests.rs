@@ -34,7 +34,7 @@ fn product(id: &str, status: ProductStatus) -> ProductView {
 
 /// Returns the cache update that a replica sends after it applies the log entry at `index`. Each entry is
 /// assumed to emit one event.
-fn update(index: u64, views: impl IntoIterator<Item = ProductView>) -> ReplicaUpdate {
+fn replica_update(index: u64, views: impl IntoIterator<Item = ProductView>) -> ReplicaUpdate {
     let summary = ShardSummary { applied_index: index, event_sequence: index, ..ShardSummary::default() };
     let views = views.into_iter().collect();
     ReplicaUpdate { summary, views, sales_stats: Vec::new(), reservations: None, is_snapshot: false }
@@ -60,7 +60,7 @@ fn search_results_reflect_product_edits() {
     };
     cache.update(
         SHARD,
-        update(1, [("a", "X"), ("a-b", "X"), ("a.1", "X 1"), ("a.2", ""), ("ab", "")].map(view)),
+        replica_update(1, [("a", "X"), ("a-b", "X"), ("a.1", "X 1"), ("a.2", ""), ("ab", "")].map(view)),
     );
     assert_eq!(search("", "a", ""), "a a.1 a.2");
     assert_eq!(search("", "a", "a"), "a.1 a.2");
@@ -68,7 +68,7 @@ fn search_results_reflect_product_edits() {
     assert_eq!(search("X", "", ""), "a a-b");
     assert_eq!(search("X", "", "a"), "a-b");
     assert_eq!(search("X", "a", ""), "a");
-    cache.update(SHARD, update(2, [("a", "Y"), ("a.1", "")].map(view)));
+    cache.update(SHARD, replica_update(2, [("a", "Y"), ("a.1", "")].map(view)));
     assert_eq!([search("X", "", ""), search("Y", "", "")], ["a-b", "a"]);
     assert_eq!(cache.read().by_sku.len(), 2);
 }
@@ -77,7 +77,7 @@ fn search_results_reflect_product_edits() {
 fn newly_frozen_product_is_reported_once() {
     let cache = ProductCache::default();
     let frozen_by = |index, views: &[ProductView]| {
-        let frozen = cache.update(SHARD, update(index, views.to_vec())).newly_frozen;
+        let frozen = cache.update(SHARD, replica_update(index, views.to_vec())).newly_frozen;
         frozen.iter().map(ToString::to_string).collect::<Vec<_>>()
     };
     let (open, frozen) = (ProductStatus::Open, ProductStatus::Frozen);
@@ -88,7 +88,7 @@ fn newly_frozen_product_is_reported_once() {
 }
 
 #[test]
-fn lanes_appear_as_one_product() {
+fn stock_lanes_on_several_shards_are_merged_into_one_product() {
     let cache = ProductCache::default();
     let lane = |index, net_exported_units, total, sold| {
         let mut view = product("a", ProductStatus::Open);
@@ -100,10 +100,10 @@ fn lanes_appear_as_one_product() {
     let (first, last) = (lane(0, 4, 6, 1), lane(2, -4, 4, 2));
     let id = &first.id;
     assert_eq!(cache.lane_count(id), 1);
-    cache.update(ShardId(2), update(1, [last.clone()]));
+    cache.update(ShardId(2), replica_update(1, [last.clone()]));
     assert!(cache.product(id).is_none() && cache.products(None, 10).is_empty(), "lane 0 has the terms");
     assert_eq!((cache.lane_count(id), cache.products_with_lanes()), (3, vec![id.clone()]));
-    cache.update(SHARD, update(1, [first.clone()]));
+    cache.update(SHARD, replica_update(1, [first.clone()]));
     let stocks = Vec::from_iter(cache.products(None, 10).iter().map(|view| view.stock));
     assert_eq!(stocks, [Stock { total: 10, available: 7, held: 0, sold: 3, version: 2 }]);
     let stocks = Vec::from_iter(cache.lane_views(id).into_iter().map(|view| Some(view?.stock)));
@@ -115,38 +115,41 @@ fn only_a_newer_snapshot_clears_sales_stats() {
     let cache = ProductCache::default();
     let view = product("a", ProductStatus::Open);
     let sales_stats = vec![(view.id.clone(), SalesStats::default())];
-    cache.update(SHARD, ReplicaUpdate { sales_stats, ..update(5, [view.clone()]) });
+    cache.update(SHARD, ReplicaUpdate { sales_stats, ..replica_update(5, [view.clone()]) });
     for (index, is_snapshot, has_stats) in [(6, false, true), (3, true, true), (7, true, false)] {
-        cache.update(SHARD, ReplicaUpdate { is_snapshot, ..update(index, [view.clone()]) });
+        cache.update(SHARD, ReplicaUpdate { is_snapshot, ..replica_update(index, [view.clone()]) });
         assert_eq!(cache.sales_stats(&view.id).is_some(), has_stats, "at index {index}");
     }
 }
 
 #[test]
-fn changed_reservations_are_complete_or_absent() {
+fn page_lists_all_changed_reservations_or_omits_the_list() {
     let cache = ProductCache::default();
     let ids = |numbers: std::ops::Range<u64>| {
         Some(Vec::from_iter(numbers.map(|number| ReservationId::new(SHARD, 1, number))))
     };
     let apply = |index, reservations| {
-        cache.update(SHARD, ReplicaUpdate { reservations, ..update(index, []) }).wants_reservations
+        cache.update(SHARD, ReplicaUpdate { reservations, ..replica_update(index, []) }).wants_reservations
     };
-    let after = |since_index| {
+    let reservations_changed_after = |since_index| {
         read_page(&cache, &ChangesRequest { since_index, after_product: None, wants_reservations: true })
             .reservations
     };
     assert!(!apply(1, None));
-    assert_eq!((after(0), after(1)), (None, ids(0..0)));
+    assert_eq!((reservations_changed_after(0), reservations_changed_after(1)), (None, ids(0..0)));
     assert!(apply(2, ids(0..2)) && apply(3, ids(2..3)));
-    assert_eq!((after(1), after(2)), (ids(0..3), ids(2..3)));
+    assert_eq!((reservations_changed_after(1), reservations_changed_after(2)), (ids(0..3), ids(2..3)));
     apply(4, ids(3..CHANGED_RESERVATIONS_MAX as u64 + 1));
-    assert_eq!((after(1), after(2)), (None, ids(2..CHANGED_RESERVATIONS_MAX as u64 + 1)));
+    assert_eq!(
+        (reservations_changed_after(1), reservations_changed_after(2)),
+        (None, ids(2..CHANGED_RESERVATIONS_MAX as u64 + 1))
+    );
 }
 
 /// Three replicas apply one log at different speeds, and each has its own cache. The first cache also copies
 /// pages of changed products from the other two, and picks the source of each page at random.
 #[test]
-fn copy_is_complete_and_never_moves_backwards() {
+fn copying_cache_misses_no_change_and_never_reverts_a_product() {
     const PRODUCTS: usize = 6_000;
     const ENTRIES: usize = 40;
     let view = |number: usize, index: usize| {
@@ -168,7 +171,7 @@ fn copy_is_complete_and_never_moves_backwards() {
             let changes =
                 (from + 1..=to).flat_map(|index| log[index].iter().map(move |&number| (number, index)));
             let views = BTreeMap::from_iter(changes).into_iter().map(|(number, index)| view(number, index));
-            caches[replica].update(SHARD, update(to as u64, views));
+            caches[replica].update(SHARD, replica_update(to as u64, views));
             applied[replica] = to;
         };
         let (copy, mut versions) = (&caches[0], vec![0; PRODUCTS]);

@@ -65,14 +65,14 @@ pub async fn record_event(
         debug!(event = %event.id, "provider event does not reference a reservation of this cluster");
         return Ok(EventOutcome::UnknownPayment);
     };
-    let is_accepted = async |command| match node
+    let submit_command = async |command| match node
         .request_with_archive(reservation.shard(), ShardOp::Command(command, None), deadline)
         .await
     {
         Ok(result) => Ok(matches!(result, CommandResult::Done { .. })),
         Err(_) => Err(RecordError::Shard),
     };
-    let saga_command = |refund| {
+    let provider_event_command = |refund| {
         Command::ProviderEvent(ProviderEvent {
             event: event.id.clone(),
             reservation,
@@ -80,7 +80,9 @@ pub async fn record_event(
             refund,
         })
     };
-    if event.operator_refund.is_some() && is_accepted(saga_command(event.operator_refund)).await? {
+    if event.operator_refund.is_some()
+        && submit_command(provider_event_command(event.operator_refund)).await?
+    {
         return Ok(EventOutcome::Recorded);
     }
     // Record a refund or dispute on its order. The first state machine version has no `PaymentChanged`
@@ -91,14 +93,14 @@ pub async fn record_event(
         .filter(|_| !is_about_intent && !node.runs_initial_state_machine(reservation.shard()))
     {
         let changed = PaymentChanged { event: event.id.clone(), reservation, intent };
-        if is_accepted(Command::PaymentChanged(Box::new(changed))).await? {
+        if submit_command(Command::PaymentChanged(Box::new(changed))).await? {
             return Ok(EventOutcome::Recorded);
         }
     }
     if event.kind == ProviderEventKind::Dispute {
         warn!(%reservation, intent = ?event.intent, "a dispute could not be recorded on an order; review it at the provider");
     }
-    Ok(match is_accepted(saga_command(None)).await? {
+    Ok(match submit_command(provider_event_command(None)).await? {
         true if is_about_intent => EventOutcome::Recorded,
         true => EventOutcome::RecordedWithoutOrder,
         false if event.kind == ProviderEventKind::Refund => {

@@ -17,7 +17,7 @@ use futures_util::future::join_all;
 use payment::Provider;
 use payment::client::{CallOutcome, Event, Page, ProviderCall, ProviderObject};
 use payment::webhook::VerifiedEvent;
-use raft::process::abort_on_panic;
+use raft::fatal_exit::abort_on_panic;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -96,20 +96,20 @@ async fn run(
     stats: watch::Sender<PollerStats>,
 ) -> Option<()> {
     let mut leader_info = node.upgrade()?.leader_info(CURSOR_SHARD)?;
-    let mut feeds: Vec<_> =
-        provider.accounts().iter().map(|account| AccountFeed::new(account.name.clone())).collect();
+    let mut poll_states: Vec<_> =
+        provider.accounts().iter().map(|account| AccountPollState::new(account.name.clone())).collect();
     loop {
         drop(leader_info.wait_for(Option::is_some).await.ok()?);
         let node = node.upgrade()?;
         let is_upgrading = node.shard_stats().any(|(shard, _)| node.runs_initial_state_machine(shard));
         // Accounts have separate rate limits, so poll them concurrently: an account with many events must not
         // delay the other accounts.
-        let polls = feeds.iter_mut().filter(|_| !is_upgrading).map(async |feed| {
-            match feed.poll(&node, &provider).await {
+        let polls = poll_states.iter_mut().filter(|_| !is_upgrading).map(async |poll_state| {
+            match poll_state.poll(&node, &provider).await {
                 Ok(()) => stats.send_modify(|stats| stats.completed_polls += 1),
                 Err(cause) => {
                     stats.send_modify(|stats| stats.failed_polls += 1);
-                    warn!(account = %feed.account, "polling for refunds and disputes failed and will be repeated: {cause}");
+                    warn!(account = %poll_state.account, "polling for refunds and disputes failed and will be repeated: {cause}");
                 }
             }
         });
@@ -120,7 +120,7 @@ async fn run(
 }
 
 /// This node's progress in one account's event list.
-struct AccountFeed {
+struct AccountPollState {
     account: AccountName,
     /// The start time of this node's last complete poll. The time is written to shard 0 only if the poll
     /// found new events, so that an idle cluster writes nothing.
@@ -129,25 +129,25 @@ struct AccountFeed {
     recorded_events: BTreeMap<ProviderEventId, u64>,
 }
 
-impl AccountFeed {
-    fn new(account: AccountName) -> AccountFeed {
-        AccountFeed { account, cursor: None, recorded_events: BTreeMap::new() }
+impl AccountPollState {
+    fn new(account: AccountName) -> AccountPollState {
+        AccountPollState { account, cursor: None, recorded_events: BTreeMap::new() }
     }
 
     /// Records all events since the cursor, then advances the cursor. An error is a description for the log.
     async fn poll(&mut self, node: &Node, provider: &Provider) -> Result<(), String> {
         let (started_at, account) = (node.log_time(CURSOR_SHARD), self.account.clone());
-        let replicated =
+        let replicated_cursor =
             node.inspect(CURSOR_SHARD, move |shard| shard.provider_cursor(&account)).await.flatten();
-        let since_ms = match self.cursor.max(replicated) {
+        let since_ms = match self.cursor.max(replicated_cursor) {
             Some(cursor) => cursor.0.saturating_sub(CURSOR_OVERLAP.0),
             None => started_at.0.saturating_sub(PROVIDER_EVENT_RETENTION.0),
         };
-        let since = since_ms / 1_000;
-        self.recorded_events.retain(|_, created| *created >= since);
+        let since_secs = since_ms / 1_000;
+        self.recorded_events.retain(|_, created| *created >= since_secs);
         let (mut after, mut has_new_events, mut result) = (None, false, Ok(()));
         loop {
-            let page = self.list_events(provider, since, after.as_deref()).await?;
+            let page = self.list_events(provider, since_secs, after.as_deref()).await?;
             for event in &page.data {
                 // Each event is recorded in its order's shard. Continue after a failure, so that one
                 // unavailable shard does not delay the events of other shards.
@@ -178,11 +178,15 @@ impl AccountFeed {
     async fn list_events(
         &self,
         provider: &Provider,
-        since: u64,
+        since_secs: u64,
         after: Option<&str>,
     ) -> Result<Page<Event>, String> {
         match provider
-            .call(&ProviderCall::list_events(&self.account, since, after), None, &CancellationToken::new())
+            .call(
+                &ProviderCall::list_events(&self.account, since_secs, after),
+                None,
+                &CancellationToken::new(),
+            )
             .await
         {
             CallOutcome::Success(ProviderObject::Events(page)) => Ok(page),

@@ -40,7 +40,7 @@ use crate::{Config, Node, call};
 #[derive(Clone)]
 pub(crate) struct RemoteShardCache {
     node: NodeId,
-    election_max: Duration,
+    election_timeout_max: Duration,
     replicas: Replicas,
     cluster_view: ClusterView,
     peers: PeerPool,
@@ -72,7 +72,7 @@ impl RemoteShardCache {
     ) -> RemoteShardCache {
         RemoteShardCache {
             node: config.node,
-            election_max: config.timing.election_max,
+            election_timeout_max: config.timing.election_max,
             replicas,
             cluster_view,
             peers,
@@ -155,7 +155,7 @@ impl RemoteShardCache {
     /// Returns the local replica if it is a voter, is in contact with a leader and is not catching up.
     pub(crate) fn current_replica(&self, shard: ShardId) -> Option<Arc<Replica>> {
         let replica = self.replicas.get_serving(shard)?;
-        local_reads::is_replica_current(&replica, self.node, &self.peers, self.election_max)
+        local_reads::is_replica_current(&replica, self.node, &self.peers, self.election_timeout_max)
             .then_some(replica)
     }
 
@@ -188,10 +188,10 @@ impl Node {
         state.awaited_sequence.send_modify(|wanted| *wanted = sequence.max(*wanted));
         self.product_cache().wait_for(shard, |summary| summary.event_sequence >= sequence).await;
         // A replica that has just become a voter can be behind the cache.
-        let (mut newest, mut serving) = (slot.stats.watch_event_sequence(), slot.watch_serving());
+        let (mut applied_sequence, mut serving) = (slot.stats.watch_event_sequence(), slot.watch_serving());
         tokio::select! {
             biased;
-            applied = newest.wait_for(|&newest| newest >= sequence) => applied.ok().map(drop),
+            applied = applied_sequence.wait_for(|&newest| newest >= sequence) => applied.ok().map(drop),
             stopped = serving.wait_for(|&is_serving| !is_serving) => stopped.ok().map(drop),
         }
     }

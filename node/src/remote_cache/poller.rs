@@ -69,22 +69,22 @@ async fn poll_changes(
     should_wait: bool,
 ) -> Option<ShardSummary> {
     let (cache, tracker) = (&remote_cache.product_cache, remote_cache.product_cache.changes());
-    let before = cache.summary(shard);
-    let since_index = before.applied_index;
+    let summary_before = cache.summary(shard);
+    let since_index = summary_before.applied_index;
     let changes =
         ChangesRequest { since_index, after_product: None, wants_reservations: tracker.is_polled() };
     let mut page = fetch_page(remote_cache, shard, ChangesPollRequest { changes, should_wait }).await?;
-    let (mut oldest, reservations) = (page.summary, page.reservations.take());
+    let (mut oldest_summary, reservations) = (page.summary, page.reservations.take());
     while let Some(after) = page.next_cursor.take() {
         cache.apply_changes(shard, page, None);
         let changes = ChangesRequest { since_index, after_product: Some(after), wants_reservations: false };
         page = fetch_page(remote_cache, shard, ChangesPollRequest { changes, should_wait: false }).await?;
-        if page.summary.applied_index < oldest.applied_index {
-            oldest = page.summary;
+        if page.summary.applied_index < oldest_summary.applied_index {
+            oldest_summary = page.summary;
         }
     }
-    cache.apply_changes(shard, page, Some(oldest));
-    if oldest.event_sequence > before.event_sequence {
+    cache.apply_changes(shard, page, Some(oldest_summary));
+    if oldest_summary.event_sequence > summary_before.event_sequence {
         match reservations {
             Some(reservations) => tracker.record_reservations(reservations),
             None => tracker.invalidate(),

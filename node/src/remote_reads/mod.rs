@@ -29,7 +29,7 @@ use crate::{Node, call};
 /// because later reads avoid a hung replica only after a read of that replica has timed out here.
 pub(crate) const REMOTE_READ_TIMEOUT: Duration = Duration::from_secs(3);
 /// The limit on queued reads. The same limit applies separately to reads in progress.
-const READS_MAX: usize = 1_024;
+const PENDING_READS_MAX: usize = 1_024;
 
 /// A read that another node executes. Variant order is part of the peer protocol: add new variants at the
 /// end. [`serve`] shows the response type of each variant.
@@ -125,9 +125,9 @@ pub(crate) struct RemoteReadState {
 }
 
 impl RemoteReadState {
-    pub(crate) fn new(shards: u16) -> RemoteReadState {
-        let (queue, receiver) = mpsc::channel(READS_MAX);
-        let required_sequences = (0..shards).map(|_| AtomicU64::new(0)).collect();
+    pub(crate) fn new(shard_count: u16) -> RemoteReadState {
+        let (queue, receiver) = mpsc::channel(PENDING_READS_MAX);
+        let required_sequences = (0..shard_count).map(|_| AtomicU64::new(0)).collect();
         RemoteReadState { queue, receiver: Arc::new(Mutex::new(Some(receiver))), required_sequences }
     }
 

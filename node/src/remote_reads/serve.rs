@@ -11,7 +11,7 @@ use futures_util::stream::poll_fn;
 use raft::peer::Refusal;
 use tokio::time::{Instant, timeout};
 
-use super::{LocalLists, QueuedRead, READS_MAX, RemoteRead, RemoteReadRequest};
+use super::{LocalLists, PENDING_READS_MAX, QueuedRead, RemoteRead, RemoteReadRequest};
 use crate::Node;
 use crate::backup::BackupReadError;
 use crate::backup::exports::SnapshotExports;
@@ -39,7 +39,8 @@ impl Node {
             // The caller may have timed out.
             drop(reply.send(response));
         };
-        let reads = poll_fn(|context| receiver.poll_recv(context)).for_each_concurrent(READS_MAX, serve);
+        let reads =
+            poll_fn(|context| receiver.poll_recv(context)).for_each_concurrent(PENDING_READS_MAX, serve);
         tokio::join!(reads, exports.run_expiry_loop());
     }
 

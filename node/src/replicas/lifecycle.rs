@@ -20,7 +20,7 @@ use crate::replicas::{ReplicaSlot, Replicas};
 
 /// Interval between checks for whether a replica is still a member of its shard's Raft group. For a voter,
 /// the check normally needs no call to a peer.
-const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const MEMBERSHIP_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Pause after a replica has failed to open or to be deleted.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -59,7 +59,7 @@ impl ReplicaLifecycle {
     }
 
     async fn run_slot(&self, slot: &ReplicaSlot, stop: &CancellationToken) {
-        while let Some(mut result) = self.next_transition(slot, stop).await {
+        while let Some(mut result) = self.run_next_transition(slot, stop).await {
             while let Err(error) = result {
                 error!(shard = %slot.shard, "cannot move the shard to or from this node, retrying: {error}");
                 if stop.run_until_cancelled(sleep(RETRY_INTERVAL)).await.is_none() {
@@ -71,7 +71,7 @@ impl ReplicaLifecycle {
     }
 
     /// Waits for a reason to open or close the replica, and does so. Returns `None` once `stop` is cancelled.
-    async fn next_transition(
+    async fn run_next_transition(
         &self,
         slot: &ReplicaSlot,
         stop: &CancellationToken,
@@ -112,7 +112,7 @@ impl ReplicaLifecycle {
 
     async fn wait_for_removal(&self, slot: &ReplicaSlot) {
         loop {
-            sleep(CHECK_INTERVAL).await;
+            sleep(MEMBERSHIP_CHECK_INTERVAL).await;
             // A removed voter may never receive the log entry that removes it, so also check the membership
             // that other nodes report.
             let may_be_removed = !slot.is_serving() || self.cluster_view.may_be_removed(slot.shard);
@@ -155,10 +155,10 @@ impl ReplicaLifecycle {
         let replica = Arc::new(Replica::start(&self.deps, slot, state).await?);
         // Read the membership from the Raft state, because openraft's metrics do not show it yet. An error
         // means that the Raft group has failed. A separate task watches for that failure and handles it.
-        let stored =
+        let stored_membership =
             replica.raft.with_raft_state(|state| Arc::clone(state.membership_state.effective())).await;
-        if let Ok(stored) = stored {
-            members::publish(&self.replicas, &replica, &stored);
+        if let Ok(stored) = stored_membership {
+            members::publish_membership(&self.replicas, &replica, &stored);
         }
         self.replicas.set_replica(slot, Some(replica));
         Ok(())

@@ -26,7 +26,7 @@ pub(crate) struct ReplicaStore {
 impl ReplicaStore {
     /// Loads the tombstones into `slots`, and completes the deletions that a crash interrupted.
     pub(crate) async fn recover(&self, slots: &[ReplicaSlot]) -> io::Result<()> {
-        let tombstones = self.tombstones().load()?;
+        let tombstones = self.tombstone_store().load()?;
         for slot in slots {
             slot.tombstone.send_replace(tombstones.get(&slot.shard).copied());
             if slot.is_deleted() {
@@ -39,13 +39,13 @@ impl ReplicaStore {
     /// Deletes the replica. `removal_index` is the log index of a committed Raft membership that excludes
     /// this node. After an error, the data must not be used; [`ReplicaStore::finish_deletion`] tries again.
     pub(crate) async fn delete(&self, slot: &ReplicaSlot, removal_index: u64) -> io::Result<()> {
-        let earlier = slot.tombstone.borrow().and_then(|earlier| earlier.last_log_id);
+        let earlier_last_log_id = slot.tombstone.borrow().and_then(|earlier| earlier.last_log_id);
         // Read the snapshot's last log id too. Just after a snapshot is installed, it can be ahead of the
         // log's last id.
         let (snapshots, shard) = (self.snapshots.clone(), slot.shard);
         let snapshot = blocking::run(move || snapshots.current(shard)).await?.map_err(io::Error::other)?;
-        let snapshot_end = snapshot.and_then(|file| file.meta().last_log_id);
-        let last_log_id = slot.log.last_log_id().max(snapshot_end).max(earlier);
+        let snapshot_last_log_id = snapshot.and_then(|file| file.meta().last_log_id);
+        let last_log_id = slot.log.last_log_id().max(snapshot_last_log_id).max(earlier_last_log_id);
         #[cfg(feature = "simulation")]
         crate::simulation::on_replica_deleted(shard);
         // Set the tombstone in memory before saving it, because a failed write may still reach the disk.
@@ -76,7 +76,7 @@ impl ReplicaStore {
     }
 
     async fn save_tombstone(&self, slot: &ReplicaSlot, tombstone: Tombstone) -> io::Result<()> {
-        let (tombstones, shard) = (self.tombstones(), slot.shard);
+        let (tombstones, shard) = (self.tombstone_store(), slot.shard);
         blocking::run(move || tombstones.save(shard, tombstone)).await?
     }
 
@@ -92,7 +92,7 @@ impl ReplicaStore {
         self.archive.remove_shard(shard).await
     }
 
-    fn tombstones(&self) -> TombstoneStore {
+    fn tombstone_store(&self) -> TombstoneStore {
         TombstoneStore::new(Arc::clone(&self.disk), &self.data_dir)
     }
 }

@@ -1,5 +1,5 @@
 mod deletion;
-mod moves;
+mod shard_moves;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -12,7 +12,12 @@ use crate::{Config, RaftTiming};
 
 const SHARD: ShardId = ShardId(0);
 
-fn config(node: NodeId, members: BTreeMap<NodeId, String>, replica_count: u16, data_dir: &Path) -> Config {
+fn node_config(
+    node: NodeId,
+    members: BTreeMap<NodeId, String>,
+    replica_count: u16,
+    data_dir: &Path,
+) -> Config {
     Config {
         cluster: "test".to_owned(),
         node,

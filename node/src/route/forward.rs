@@ -191,7 +191,7 @@ fn encoded_bytes_max(request: &LeaderRequest) -> usize {
     match &request.op {
         // The reply to a reservation request repeats the request's long fields, so one bound covers both.
         ShardOp::Command(command, _) if command.reservation_attempt().is_some() => {
-            (log_entry::command_weight(command) + 1) * log_entry::COMMAND_BYTES_MAX
+            (log_entry::command_weight(command) + 1) * log_entry::BYTES_PER_WEIGHT_UNIT
         }
         ShardOp::Command(Command::WaitingList(command), _)
             if matches!(**command, WaitingListCommand::Join(..)) =>

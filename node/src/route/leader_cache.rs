@@ -49,7 +49,7 @@ impl CachedLeader {
     /// Returns a lower bound on the leader's log time at the local time `reading`. Requests are stamped with
     /// it, and must never appear newer than they are. The leader's clock may run up to 0.1% slow, so this
     /// estimate runs 0.2% slow.
-    pub fn now(&self, reading: ClockReading) -> UnixMillis {
+    pub fn log_time_at(&self, reading: ClockReading) -> UnixMillis {
         let elapsed = reading.boot_ms.saturating_sub(self.received_at_ms);
         self.reported_time.after(DurationMillis(elapsed - elapsed / 500))
     }
@@ -59,8 +59,8 @@ impl CachedLeader {
 #[derive(Debug)]
 pub struct LeaderCache {
     shard: ShardId,
-    local: watch::Receiver<Option<LeaderInfo>>,
-    remote: Mutex<Option<CachedLeader>>,
+    local_info: watch::Receiver<Option<LeaderInfo>>,
+    remote_leader: Mutex<Option<CachedLeader>>,
     /// The node and time of the last failed fetch. The lock is held during a fetch, so that concurrent
     /// callers wait for that fetch instead of starting their own.
     last_failure: tokio::sync::Mutex<Option<(NodeId, Instant)>>,
@@ -68,12 +68,16 @@ pub struct LeaderCache {
 }
 
 impl LeaderCache {
-    /// Creates an empty cache. `local` receives this node's own leader info while this node leads the shard.
-    pub fn new(shard: ShardId, local: watch::Receiver<Option<LeaderInfo>>, peers: PeerPool) -> LeaderCache {
+    /// Creates an empty cache. `local_info` receives this node's own leader info while this node leads the shard.
+    pub fn new(
+        shard: ShardId,
+        local_info: watch::Receiver<Option<LeaderInfo>>,
+        peers: PeerPool,
+    ) -> LeaderCache {
         LeaderCache {
             shard,
-            local,
-            remote: Mutex::default(),
+            local_info,
+            remote_leader: Mutex::default(),
             last_failure: tokio::sync::Mutex::default(),
             peers,
         }
@@ -81,7 +85,7 @@ impl LeaderCache {
 
     /// Returns this node's leader info if it leads the shard and is ready to serve.
     pub fn local_leader(&self, reading: ClockReading) -> Option<CachedLeader> {
-        let info = self.local.borrow();
+        let info = self.local_info.borrow();
         let info = info.as_ref()?;
         let reading = ClockReading { boot_ms: reading.boot_ms.max(info.clock.anchored_at_ms()), ..reading };
         Some(CachedLeader::new(info.to_response(reading), reading))
@@ -112,7 +116,7 @@ impl LeaderCache {
 
     /// Returns the cached info of `leader`, unless it has expired.
     pub fn get(&self, leader: NodeId, reading: ClockReading) -> Option<CachedLeader> {
-        let remote = *self.remote.lock().unwrap_or_else(PoisonError::into_inner);
+        let remote = *self.remote_leader.lock().unwrap_or_else(PoisonError::into_inner);
         let is_fresh = |cached: &CachedLeader| reading.boot_ms.saturating_sub(cached.received_at_ms) < TTL_MS;
         remote.filter(|cached| cached.leader_term.node == leader && is_fresh(cached))
     }
@@ -121,12 +125,12 @@ impl LeaderCache {
     /// leader's clock advanced while the message was in transit.
     pub fn update(&self, update: LeaderInfoResponse) {
         let cached = CachedLeader::new(update, ClockReading::now());
-        *self.remote.lock().unwrap_or_else(PoisonError::into_inner) = Some(cached);
+        *self.remote_leader.lock().unwrap_or_else(PoisonError::into_inner) = Some(cached);
     }
 
     /// Removes the cached entry if it is for `leader_term`.
     pub fn invalidate(&self, leader_term: LeaderTerm) {
-        let mut remote = self.remote.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut remote = self.remote_leader.lock().unwrap_or_else(PoisonError::into_inner);
         if remote.is_some_and(|cached| cached.leader_term == leader_term) {
             *remote = None;
         }

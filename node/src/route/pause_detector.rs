@@ -31,7 +31,7 @@ pub struct PauseDetector {
     last_tick_ms: AtomicU64,
     /// Start of the oldest pause whose buffered requests may still be unread, or 0 if there is none.
     pause_start_ms: AtomicU64,
-    recent: Mutex<RecentPauses>,
+    recent_pauses: Mutex<RecentPauses>,
 }
 
 /// Pauses whose buffered requests may still be unread.
@@ -49,7 +49,7 @@ impl PauseDetector {
         PauseDetector {
             last_tick_ms: AtomicU64::new(reading.boot_ms),
             pause_start_ms: AtomicU64::new(0),
-            recent: Mutex::default(),
+            recent_pauses: Mutex::default(),
         }
     }
 
@@ -68,7 +68,7 @@ impl PauseDetector {
     fn tick(&self, reading: ClockReading) {
         let last_tick_ms = self.last_tick_ms.load(Ordering::Relaxed);
         let elapsed_ms = reading.boot_ms.saturating_sub(last_tick_ms);
-        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = self.recent_pauses.lock().unwrap_or_else(PoisonError::into_inner);
         let RecentPauses { run_ms, pauses } = &mut *recent;
         if elapsed_ms < PAUSE_MIN_MS {
             *run_ms += elapsed_ms;
@@ -160,7 +160,7 @@ mod tests {
                 "request read at {boot_ms} was backdated to {arrival}"
             );
         }
-        assert!(detector.recent.lock().expect("not poisoned").pauses.len() <= 4);
+        assert!(detector.recent_pauses.lock().expect("not poisoned").pauses.len() <= 4);
     }
 
     #[test]
@@ -171,6 +171,6 @@ mod tests {
             let arrival = earliest_arrival(&detector, boot_ms);
             assert!(boot_ms - arrival <= 42 * 120, "request read at {boot_ms} was backdated to {arrival}");
         }
-        assert!(detector.recent.lock().expect("not poisoned").pauses.len() <= 42);
+        assert!(detector.recent_pauses.lock().expect("not poisoned").pauses.len() <= 42);
     }
 }

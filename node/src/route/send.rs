@@ -14,8 +14,8 @@ use tokio::time::{Instant, timeout_at};
 use super::forward::{ForwardOutcome, Forwarder};
 use super::leader_cache::{CachedLeader, LeaderCache};
 use crate::shard::clock::ClockReading;
+use crate::shard::idempotency_key_fence::SENT_REQUEST_TTL;
 use crate::shard::inbox::ShardInbox;
-use crate::shard::key_fence::SENT_REQUEST_TTL;
 use crate::shard::reply::ReplyTo;
 use crate::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, ShardOp};
 use crate::shard::stats::ShardStats;
@@ -53,7 +53,7 @@ pub(super) enum PendingSend<'r> {
 }
 
 pub(super) enum SendOutcome {
-    Definite(CommandResult),
+    Answered(CommandResult),
     /// The request was not executed and can be sent again.
     NotExecuted,
     /// The leader dropped the request, and no earlier copy of it was executed either. This happens if a later
@@ -157,7 +157,7 @@ impl SendOutcome {
         may_have_executed: &mut bool,
     ) -> Option<Result<CommandResult, SubmitError>> {
         match self {
-            SendOutcome::Definite(result) => return Some(Ok(result)),
+            SendOutcome::Answered(result) => return Some(Ok(result)),
             SendOutcome::Overloaded if !*may_have_executed => return Some(Err(SubmitError::Overloaded)),
             SendOutcome::Unknown if !op.is_idempotent() => return Some(Err(SubmitError::OutcomeUnknown)),
             SendOutcome::Unknown => *may_have_executed = true,
@@ -184,7 +184,7 @@ fn build_request(
     (arrived_at, send_time): (ClockReading, ClockReading),
     timeout: Duration,
 ) -> LeaderRequest {
-    let now = cached.now(send_time);
+    let now = cached.log_time_at(send_time);
     // The cached reading of the leader's clock may be newer than `send_time`. In that case `now` is that
     // reading, so measure the request's age up to the moment when the reading was received.
     let age_ms = send_time.boot_ms.max(cached.received_at_ms).saturating_sub(arrived_at.boot_ms);
@@ -199,9 +199,9 @@ fn build_request(
 fn classify_reply(reply: LeaderReply) -> SendOutcome {
     match reply {
         LeaderReply::Done { response, replayed } => {
-            SendOutcome::Definite(CommandResult::Done { response, replayed })
+            SendOutcome::Answered(CommandResult::Done { response, replayed })
         }
-        LeaderReply::Refused(refusal) => SendOutcome::Definite(CommandResult::Refused(refusal)),
+        LeaderReply::Refused(refusal) => SendOutcome::Answered(CommandResult::Refused(refusal)),
         LeaderReply::NotExecuted(NotExecutedReason::Overloaded) => SendOutcome::Overloaded,
         // A stale estimate of the leader's clock can make a request look expired. The response refreshes the
         // estimate, so retry.
@@ -235,9 +235,10 @@ mod tests {
         assert_eq!(build(50_000).sent_at, UnixMillis(1_000_000));
         assert_eq!(build(49_000).sent_at, UnixMillis(1_000_000 - 1_002));
         assert!(build(49_000).not_after >= UnixMillis(1_004_000), "backdating does not shorten the deadline");
-        let before_report = build_request(&op, cached, (reading_at(49_000), reading_at(49_100)), timeout);
+        let sent_before_clock_reading =
+            build_request(&op, cached, (reading_at(49_000), reading_at(49_100)), timeout);
         assert_eq!(
-            before_report.sent_at,
+            sent_before_clock_reading.sent_at,
             UnixMillis(1_000_000 - 1_002),
             "a later report does not postdate it"
         );

@@ -25,13 +25,13 @@ use crate::shard::leader_info::LeaderInfoResponse;
 use crate::shard::request::{
     LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, ShardOp, ShardSecret,
 };
-use crate::{AuditResult, ReplaceStage, ReplicaReport, call};
+use crate::{AuditResult, ReplicaChangeStage, ReplicaReport, call};
 
 const NOW: UnixMillis = UnixMillis(1_795_737_600_000);
 const LEADER_TERM: LeaderTerm = LeaderTerm { term: 4, node: 300 };
 
 const SECRET: ShardSecret = ShardSecret(*b"a secret of 16 b");
-const LEADER_TIME: LogTimeEstimate = LogTimeEstimate { term: 7, log_time: NOW };
+const LOG_TIME_ESTIMATE: LogTimeEstimate = LogTimeEstimate { term: 7, log_time: NOW };
 
 pub(super) fn samples() -> Vec<FrameSample> {
     let leader_info = Some(LeaderInfoResponse { leader_term: LEADER_TERM, now: NOW, secret: SECRET });
@@ -39,7 +39,11 @@ pub(super) fn samples() -> Vec<FrameSample> {
         FrameSample::call(
             call::FORWARD,
             "call: forward",
-            ForwardRequest { requests: requests(), traces: vec![[7; 24]], sender_votes_for_leader: true },
+            ForwardRequest {
+                requests: forwarded_requests(),
+                traces: vec![[7; 24]],
+                sender_votes_for_leader: true,
+            },
         ),
         FrameSample::response("answer to forwarding", forward_response(leader_info)),
         FrameSample::response("answer to forwarding: leads no more", forward_response(None)),
@@ -65,10 +69,10 @@ pub(super) fn samples() -> Vec<FrameSample> {
         FrameSample::call(call::NODE_STATUS, "call: about", StatusRequest { include_secrets: true }),
         FrameSample::response("answer about a node", node_status()),
         FrameSample::call(call::REPLACEMENT_STEP, "call: swap", membership_change_request()),
-        FrameSample::response("answer to a swap", ReplaceStage::CatchingUp(Some(90_000))),
+        FrameSample::response("answer to a swap", ReplicaChangeStage::CatchingUp(Some(90_000))),
         FrameSample::response(
             "answer to a swap: waits",
-            ReplaceStage::Waiting("node 3 is not connected".into()),
+            ReplicaChangeStage::Waiting("node 3 is not connected".into()),
         ),
         FrameSample::call(
             call::REPLACEMENT_HISTORY,
@@ -85,7 +89,7 @@ pub(super) fn samples() -> Vec<FrameSample> {
         FrameSample::raw(FrameKind::Call, "call: estimate", &[call::NODE_TIME.0]),
         FrameSample::response(
             "answer to an estimate",
-            NodeTime { estimate: Some(LEADER_TIME), wall: UnixMillis(NOW.0 + 3) },
+            NodeTime { estimate: Some(LOG_TIME_ESTIMATE), wall: UnixMillis(NOW.0 + 3) },
         ),
         FrameSample::response("answer to an estimate: unled", NodeTime { estimate: None, wall: NOW }),
         FrameSample::raw(FrameKind::Call, "call: attempt counts", &[call::ATTEMPT_COUNTS.0]),
@@ -125,15 +129,15 @@ fn replacement_history() -> ReplacementHistory {
 
 fn membership_change_request() -> MembershipChangeRequest {
     MembershipChangeRequest {
-        outgoing: [2, 300].into(),
-        new: 4,
-        address: "node-4.example.net:9080".into(),
+        outgoing_nodes: [2, 300].into(),
+        new_node_id: 4,
+        new_node_address: "node-4.example.net:9080".into(),
         connected_to_new: [1, 3].into(),
         new_node_state: Some(NewNodeState { is_voter: false, secret: Some(*b"a secret of 16 b") }),
     }
 }
 
-fn requests() -> Vec<LeaderRequest> {
+fn forwarded_requests() -> Vec<LeaderRequest> {
     let shard = ShardId(513);
     let reserve = Reserve {
         reservation: ReservationId::new(shard, NOW.0, 5),

@@ -16,17 +16,18 @@ use crate::cluster_view::feed::{FeedCursor, FeedRequest, FeedUpdate, RaftGroupRe
 use crate::membership::layout::{ActiveChange, ClusterChange, ClusterLayout, LayoutNode, PlannedMove};
 use crate::membership::node_reports::NodeReport;
 use crate::shard::request::LeaderTerm;
-use crate::{ReplaceStage, Role, call};
+use crate::{ReplicaChangeStage, Role, call};
 
-const CURSOR: FeedCursor = FeedCursor { epoch: 90_000, number: 7 };
+const FEED_CURSOR: FeedCursor = FeedCursor { epoch: 90_000, number: 7 };
 
 pub(super) fn samples() -> Vec<FrameSample> {
-    let request = FeedRequest { cursor: CURSOR, layout_version: Some(300) };
-    let add = ClusterChange::Add { nodes: [(300, "c:9080".to_owned())].into(), replicas: Some(3) };
-    let stages = BTreeMap::from([(0_u16, ReplaceStage::Done), (513, ReplaceStage::Swapping)]);
+    let request = FeedRequest { cursor: FEED_CURSOR, layout_version: Some(300) };
+    let add_node_change =
+        ClusterChange::Add { nodes: [(300, "c:9080".to_owned())].into(), replicas: Some(3) };
+    let stages = BTreeMap::from([(0_u16, ReplicaChangeStage::Done), (513, ReplicaChangeStage::Swapping)]);
     vec![
         FrameSample::call(call::POLL_CLUSTER_VIEW, "call: directory", request),
-        FrameSample::response("directory update: add", feed_update(add)),
+        FrameSample::response("directory update: add", feed_update(add_node_change)),
         FrameSample::response("directory update: remove", feed_update(ClusterChange::Remove { node: 2 })),
         FrameSample::response(
             "directory update: rebalance",
@@ -37,7 +38,7 @@ pub(super) fn samples() -> Vec<FrameSample> {
         FrameSample::raw(FrameKind::Call, "call: node report", &[call::NODE_PLACEMENT_INFO.0]),
         FrameSample::response("node report", node_report()),
         FrameSample::raw(FrameKind::Call, "call: move step", &[call::ADVANCE_REPLICA_MOVE.0]),
-        FrameSample::response("move step", ReplaceStage::TransferringLeadership),
+        FrameSample::response("move step", ReplicaChangeStage::TransferringLeadership),
         FrameSample::raw(FrameKind::Call, "call: move stages", &[call::REPLICA_MOVE_PROGRESS.0]),
         FrameSample::response("move stages", (300_u64, stages)),
     ]
@@ -61,14 +62,14 @@ fn feed_update(request: ClusterChange) -> FeedUpdate {
     let moves = vec![PlannedMove { from: [1].into(), to: [1, 300].into() }];
     let (joining, leaving) = ([300].into(), [2].into());
     let layout = ClusterLayout {
-        cluster: "shop".to_owned(),
+        cluster_name: "shop".to_owned(),
         version: 301,
         replica_count: 3,
         nodes: [(1, layout_node(Some("west"), Role::Storage)), (2, layout_node(None, Role::Gateway))].into(),
         preferred_leaders: vec![1, 300],
         change: Some(ActiveChange { request, moves, joining, leaving, previous_replica_count: 1 }),
-        added: [4].into(),
-        removed: [5].into(),
+        added_nodes: [4].into(),
+        removed_nodes: [5].into(),
     };
     let leader = Some(LeaderTerm { term: 4, node: 1 });
     let report = RaftGroupReport {
@@ -78,13 +79,18 @@ fn feed_update(request: ClusterChange) -> FeedUpdate {
         members: members(),
         active_state_machine_version: 2,
     };
-    FeedUpdate { cursor: CURSOR, reports: vec![report], layout: Some(layout), is_caller_configured: false }
+    FeedUpdate {
+        cursor: FEED_CURSOR,
+        reports: vec![report],
+        layout: Some(layout),
+        is_caller_configured: false,
+    }
 }
 
 fn node_report() -> NodeReport {
     NodeReport {
         node: layout_node(None, Role::Gateway),
-        connected: [1, 300].into(),
+        connected_nodes: [1, 300].into(),
         replacements: ReplacementHistory::from_retired([5].into()),
         members: vec![members()],
         layout_version: 301,

@@ -13,18 +13,18 @@ use std::path::{Path, PathBuf};
 use raft::peer::FrameKind;
 use raft::samples::FrameSample;
 
-pub(crate) fn frames() -> Vec<Vec<u8>> {
-    samples().iter().map(FrameSample::encode).collect()
+pub(crate) fn encoded_samples() -> Vec<Vec<u8>> {
+    all_frame_samples().iter().map(FrameSample::encode).collect()
 }
 
-fn samples() -> Vec<FrameSample> {
+fn all_frame_samples() -> Vec<FrameSample> {
     raft::samples::all_samples().into_iter().chain(calls::samples()).chain(cluster::samples()).collect()
 }
 
 #[tokio::test]
 async fn messages_match_golden_samples() {
-    let samples = samples();
-    let golden = load_golden(&samples);
+    let samples = all_frame_samples();
+    let golden = load_golden_frames(&samples);
     for sample in &samples {
         let bytes =
             golden.get(sample.name).unwrap_or_else(|| panic!("no golden sample for {:?}", sample.name));
@@ -38,32 +38,32 @@ async fn messages_match_golden_samples() {
 
 #[test]
 fn every_frame_kind_has_a_sample() {
-    let kinds: BTreeSet<u8> = samples().iter().map(|sample| sample.kind() as u8).collect();
+    let kinds: BTreeSet<u8> = all_frame_samples().iter().map(|sample| sample.kind() as u8).collect();
     let all_kinds: BTreeSet<u8> =
         (0..=u8::MAX).filter(|&byte| FrameKind::from_byte(byte).is_some()).collect();
     assert_eq!(kinds, all_kinds);
 }
 
-fn golden_path() -> PathBuf {
+fn golden_file_path() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/samples/peer-protocol-1.hex")
 }
 
 /// Returns the stored frames by name. With `WRITE_SAMPLES=1`, first appends any of `samples` that are
 /// missing. Existing frames are never overwritten.
-fn load_golden(samples: &[FrameSample]) -> BTreeMap<String, Vec<u8>> {
-    let mut text = std::fs::read_to_string(golden_path()).unwrap_or_default();
+fn load_golden_frames(samples: &[FrameSample]) -> BTreeMap<String, Vec<u8>> {
+    let mut text = std::fs::read_to_string(golden_file_path()).unwrap_or_default();
     if std::env::var_os("WRITE_SAMPLES").is_some() {
-        let stored = parse_golden(&text);
+        let stored = parse_golden_frames(&text);
         for sample in samples.iter().filter(|sample| !stored.contains_key(sample.name)) {
             let digits: String = sample.encode().iter().map(|byte| format!("{byte:02x}")).collect();
             writeln!(text, "{} = {digits}", sample.name).unwrap();
         }
-        std::fs::write(golden_path(), &text).unwrap();
+        std::fs::write(golden_file_path(), &text).unwrap();
     }
-    parse_golden(&text)
+    parse_golden_frames(&text)
 }
 
-fn parse_golden(text: &str) -> BTreeMap<String, Vec<u8>> {
+fn parse_golden_frames(text: &str) -> BTreeMap<String, Vec<u8>> {
     let parse_line = |line: &str| {
         let (name, digits) = line.split_once(" = ").expect("line has the form `name = hex`");
         (name.to_owned(), decode_hex(digits))

@@ -2,7 +2,7 @@
 //! next batch of proposals, or parked (held back until it can be decided).
 //!
 //! A queued reservation request claims (sets aside) its units until it commits ([`super::claims`]). A request
-//! that needs claimed units is parked until the claim commits or fails ([`super::parked`]). A request is also
+//! that needs claimed units is parked until the claim commits or fails ([`super::parked_requests`]). A request is also
 //! parked if its lane (this shard's share of the product's stock) has too few units
 //! ([`super::lane_shortage`]).
 
@@ -13,7 +13,7 @@ use engine::{
 use smallvec::{SmallVec, smallvec};
 
 use super::clock::ClockReading;
-use super::inflight::{PendingProposal, ProposalMeta};
+use super::inflight_batches::{PendingProposal, ProposalMeta};
 use super::inflight_keys::{JoinResult, Waiter};
 use super::lane_shortage::{is_lane_short, outgoing_claim};
 use super::leader_state::LeaderState;
@@ -43,7 +43,7 @@ impl<R> LeaderState<R> {
         // deposed without knowing it. Also, that batch may still commit, although this node no longer tracks
         // its idempotency keys.
         self.is_leadership_confirmed = is_leadership_confirmed && !self.is_backing_off;
-        self.queued.reserve(request_count);
+        self.queued_commands.reserve(request_count);
         let mut rest = requests.into_iter();
         while !rest.as_slice().is_empty() {
             let window = &rest.as_slice()[..rest.len().min(PREFETCH_WINDOW)];
@@ -102,8 +102,8 @@ impl<R> LeaderState<R> {
             ShardOp::Command(command, key_fingerprint) => {
                 // A command on a queue, waitlist or lottery may change nothing, for example if the buyer has
                 // already joined. Such a command is answered like a query.
-                if let (Command::WaitingList(access), None) = (&command, &key_fingerprint)
-                    && let Some(result) = engine.answer_without_log_entry(access)
+                if let (Command::WaitingList(waiting_list_command), None) = (&command, &key_fingerprint)
+                    && let Some(result) = engine.answer_without_log_entry(waiting_list_command)
                 {
                     return self.reply_when_confirmed(ctx, waiter, query_reply(result));
                 }
@@ -147,20 +147,20 @@ impl<R> LeaderState<R> {
         };
         // During a memory shortage, shed only the reservation requests that would succeed. A refused request
         // uses no memory, so it gets its usual refusal.
-        let would_succeed = |attempt| engine.check_attempt(attempt, key.is_some()).is_ok();
-        let is_full = self.queued.len() >= QUEUED_COMMANDS_MAX
-            || (self.parked.is_full() && command.reservation_attempt().is_some())
+        let would_succeed = |attempt| engine.check_reservation_attempt(attempt, key.is_some()).is_ok();
+        let is_full = self.queued_commands.len() >= QUEUED_COMMANDS_MAX
+            || (self.parked_requests.is_full() && command.reservation_attempt().is_some())
             || (self.is_short_of_memory
                 && (command.reservation_attempt().is_some_and(would_succeed) || is_join(command)));
-        let payment_window = engine.payment_time_left(command, key.is_some(), now);
+        let payment_time_left = engine.payment_time_left(command, key.is_some(), now);
         if is_full
-            || payment_window
+            || payment_time_left
                 .is_some_and(|(account, timeout)| !self.payment_admission.try_admit(account, timeout))
         {
             ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::Overloaded));
             return None;
         }
-        Some((waiter, payment_window.is_some()))
+        Some((waiter, payment_time_left.is_some()))
     }
 
     /// Queues a new command. A reservation request is parked instead if uncommitted requests have claimed the
@@ -190,21 +190,23 @@ impl<R> LeaderState<R> {
             return self.enqueue(pending, claim);
         };
         let product = &attempt.reserve.product;
-        match engine.check_attempt(attempt, proposal.key_fingerprint.is_some()) {
+        match engine.check_reservation_attempt(attempt, proposal.key_fingerprint.is_some()) {
             // Another lane serves this buyer and will decide the request, so do not record the idempotency
             // key as refused here.
             Err(refusal @ Refusal::WrongLane { .. }) => self.refuse(ctx, None, smallvec![waiter], &refusal),
             Err(refusal) if !is_lane_short(engine, product, &refusal) => {
                 self.refuse(ctx, proposal.key_fingerprint.as_ref(), smallvec![waiter], &refusal);
             }
-            Ok(availability) if !self.parked.has_product(product) && self.claims.allows(&availability) => {
+            Ok(availability)
+                if !self.parked_requests.has_product(product) && self.claims.allows(&availability) =>
+            {
                 let pending = self.register_waiter(proposal, waiter, has_payment_slot);
                 self.enqueue(pending, Some(availability.claim));
             }
             Ok(_) | Err(_) => {
                 let product = product.clone();
                 let pending = self.register_waiter(proposal, waiter, has_payment_slot);
-                self.parked.park(product, pending);
+                self.parked_requests.park(product, pending);
             }
         }
     }
@@ -266,7 +268,7 @@ impl<R> LeaderState<R> {
     ) {
         match command
             .reservation_attempt()
-            .map(|attempt| (attempt.reserve, engine.check_attempt(attempt, true)))
+            .map(|attempt| (attempt.reserve, engine.check_reservation_attempt(attempt, true)))
         {
             Some((reserve, Err(refusal)))
                 if !is_lane_short(engine, &reserve.product, &refusal)
@@ -317,7 +319,7 @@ fn query_reply(result: Result<ShardResponse, Refusal>) -> LeaderReply {
 
 /// Returns whether `command` adds a buyer to a waiting room, waitlist or draw (lottery).
 fn is_join(command: &Command) -> bool {
-    matches!(command, Command::WaitingList(access) if matches!(**access, WaitingListCommand::Join(..)))
+    matches!(command, Command::WaitingList(list_command) if matches!(**list_command, WaitingListCommand::Join(..)))
 }
 
 /// Prefetches the state that the valid commands in `requests` will access.

@@ -93,7 +93,7 @@ const WALL_CLOCK_GAP_MAX: DurationMillis = DurationMillis(5_000);
 /// A leader's clock. It never goes back or jumps: it is corrected only by slewing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogClock {
-    anchor: UnixMillis,
+    anchor_log_time: UnixMillis,
     anchored_at_ms: u64,
     slew_ppm: i64,
 }
@@ -124,14 +124,14 @@ impl LogClock {
             wall.filter(|wall| *wall > estimate && wall.since(estimate) <= WALL_CLOCK_GAP_MAX)
         };
         let start = estimate.map(|estimate| correct_lag(estimate).unwrap_or(estimate)).or(wall);
-        let anchor = start.map_or(last_entry_time, |start| start.max(last_entry_time));
-        LogClock { anchor, anchored_at_ms: reading.boot_ms, slew_ppm: 0 }
+        let anchor_log_time = start.map_or(last_entry_time, |start| start.max(last_entry_time));
+        LogClock { anchor_log_time, anchored_at_ms: reading.boot_ms, slew_ppm: 0 }
     }
 
     pub fn now(&self, reading: ClockReading) -> UnixMillis {
         let elapsed_ms = reading.boot_ms.saturating_sub(self.anchored_at_ms);
         let slewed_ms = i128::from(elapsed_ms) * i128::from(1_000_000 + self.slew_ppm) / 1_000_000;
-        self.anchor.after(DurationMillis(u64::try_from(slewed_ms).unwrap_or(0)))
+        self.anchor_log_time.after(DurationMillis(u64::try_from(slewed_ms).unwrap_or(0)))
     }
 
     /// Returns the [`ClockReading::boot_ms`] at which the clock was created or last corrected.
@@ -144,7 +144,7 @@ impl LogClock {
     /// difference between the earliest and latest wall clock.
     pub fn slew_toward_median(&mut self, reading: ClockReading, times: &[NodeTime]) -> DurationMillis {
         let now = self.now(reading);
-        *self = LogClock { anchor: now, anchored_at_ms: reading.boot_ms, slew_ppm: 0 };
+        *self = LogClock { anchor_log_time: now, anchored_at_ms: reading.boot_ms, slew_ppm: 0 };
         let walls = times.iter().map(|time| time.wall);
         let Some(median) = median_wall_clock(times, now) else { return DurationMillis(0) };
         let offset_ms = i128::from(median.0) - i128::from(now.0);
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn anchor_is_never_before_newest_entry() {
+    fn clock_never_starts_before_newest_entry() {
         let clock = LogClock::from_quorum_times(
             reading_at(0),
             UnixMillis(50),
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn anchor_uses_best_estimate_of_latest_term() {
+    fn clock_starts_at_best_estimate_of_latest_term() {
         let day_ahead = 5_000 + DAY_MS;
         let times = [
             with_estimate(3, 9_000, 0),
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn anchor_ignores_wall_clock_far_behind() {
+    fn start_time_ignores_wall_clock_far_behind() {
         let (newest, now) = (UnixMillis(2 * DAY_MS), UnixMillis(2 * DAY_MS + 7_000));
         let start_time =
             |times: &[NodeTime]| LogClock::from_quorum_times(reading_at(0), newest, times).now(reading_at(0));

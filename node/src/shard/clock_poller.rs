@@ -81,15 +81,16 @@ impl ClockPoller {
     /// round-trip time. Returns `None` if that node does not respond in time, or reports no time for that
     /// term.
     pub async fn poll_leader(&self, leader_term: LeaderTerm) -> Option<UnixMillis> {
-        let estimate = self.fetch(leader_term.node, Instant::now() + QUORUM_TIMEOUT).await?.estimate?;
+        let estimate =
+            self.fetch_node_time(leader_term.node, Instant::now() + QUORUM_TIMEOUT).await?.estimate?;
         (estimate.term == leader_term.term).then_some(estimate.log_time)
     }
 
     async fn poll_node(&self, node: NodeId, deadline: Instant) -> (NodeId, Option<NodeTime>) {
-        (node, self.fetch(node, deadline).await)
+        (node, self.fetch_node_time(node, deadline).await)
     }
 
-    async fn fetch(&self, node: NodeId, deadline: Instant) -> Option<NodeTime> {
+    async fn fetch_node_time(&self, node: NodeId, deadline: Instant) -> Option<NodeTime> {
         let sent_at = ClockReading::now();
         let response =
             self.peers.call(node, self.shard.0, call::NODE_TIME, Bytes::new(), deadline).await.ok()?;

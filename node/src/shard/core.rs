@@ -12,7 +12,7 @@ use tracing::warn;
 
 use super::clock::{ClockReading, LogTimeEstimate, NodeTime};
 use super::hash_history::HashHistory;
-use super::inflight::{PendingProposal, ProposalMeta};
+use super::inflight_batches::{PendingProposal, ProposalMeta};
 use super::leader_clock::LeaderClockEstimate;
 use super::leader_info::LeaderInfo;
 use super::leader_state::LeaderState;
@@ -47,7 +47,7 @@ pub struct ShardCore<R> {
     hash_history: HashHistory,
     leader_clock: LeaderClockEstimate,
     known_leader: Option<LeaderTerm>,
-    /// The size limit of a batch, in units of [`log_entry::COMMAND_BYTES_MAX`].
+    /// The size limit of a batch, in units of [`log_entry::BYTES_PER_WEIGHT_UNIT`].
     batch_weight_max: usize,
     leader: Option<LeaderState<R>>,
     seeds: RandomSeeds,
@@ -95,7 +95,7 @@ impl<R> ShardCore<R> {
     /// Limits batches so that a log entry takes at most `bytes`.
     pub fn with_entry_bytes_max(self, bytes: usize) -> ShardCore<R> {
         ShardCore {
-            batch_weight_max: (bytes / log_entry::COMMAND_BYTES_MAX).clamp(1, COMMANDS_PER_BATCH),
+            batch_weight_max: (bytes / log_entry::BYTES_PER_WEIGHT_UNIT).clamp(1, COMMANDS_PER_BATCH),
             ..self
         }
     }
@@ -135,7 +135,7 @@ impl<R> ShardCore<R> {
                 }
             }
             ShardMessage::LeadershipCheckFinished { round, leader_term, is_leader } => {
-                self.on_check_finished(&mut ctx, round, leader_term, is_leader);
+                self.on_leadership_check_finished(&mut ctx, round, leader_term, is_leader);
             }
             ShardMessage::NodeTimes(times) => self.on_node_times(clock_reading, times),
             ShardMessage::LeaderTime { leader_term, log_time } => {
@@ -149,7 +149,7 @@ impl<R> ShardCore<R> {
             ShardMessage::MemoryShortage(is_short_of_memory) => self.is_short_of_memory = is_short_of_memory,
             ShardMessage::UnitRequestAnswered { product, request_number, stock_bound } => {
                 if let Some(leader) = &mut self.leader {
-                    leader.parked.record_answer(&product, request_number, stock_bound);
+                    leader.parked_requests.record_answer(&product, request_number, stock_bound);
                     leader.unpark(&self.engine, &mut ctx);
                 }
             }
@@ -175,8 +175,8 @@ impl<R> ShardCore<R> {
             return;
         }
         if let Some(leader) = self.leader.take() {
-            self.seeds.first_batch_nonce = leader.inflight.next_nonce();
-            self.next_parked_sequence = leader.parked.next_sequence();
+            self.seeds.first_batch_nonce = leader.inflight_batches.next_nonce();
+            self.next_parked_sequence = leader.parked_requests.next_sequence();
             if let Some(clock) = &leader.clock {
                 self.leader_clock.record(ctx.clock_reading, leader.leader_term, clock.now(ctx.clock_reading));
             }
@@ -208,7 +208,7 @@ impl<R> ShardCore<R> {
         else {
             return;
         };
-        if leader.inflight.is_empty() && leader.queued.is_empty() {
+        if leader.inflight_batches.is_empty() && leader.queued_commands.is_empty() {
             let init = Command::InitShard(InitShard { secret: self.seeds.secret.0 });
             leader.enqueue(
                 PendingProposal {
@@ -239,7 +239,7 @@ impl<R> ShardCore<R> {
                     None => self.engine.apply_without_events(&numbered_batch.batch, &mut outcomes),
                 }
                 if let Some(leader) = proposing_leader
-                    && let Some(inflight) = leader.inflight.remove(numbered_batch.nonce)
+                    && let Some(inflight) = leader.inflight_batches.remove(numbered_batch.nonce)
                 {
                     ctx.record_stage(RequestStage::Commit, inflight.proposed_at_us, inflight.metas.len());
                     leader.on_batch_applied(&self.engine, ctx, inflight, &outcomes);
@@ -261,7 +261,7 @@ impl<R> ShardCore<R> {
         }
     }
 
-    fn on_check_finished(
+    fn on_leadership_check_finished(
         &mut self,
         ctx: &mut CoreContext<'_, R>,
         round: u64,
@@ -351,7 +351,7 @@ impl<R> ShardCore<R> {
         &mut self.engine
     }
 
-    pub fn applied(&self) -> Option<LogId> {
+    pub fn last_applied(&self) -> Option<LogId> {
         self.last_applied
     }
 
@@ -383,7 +383,7 @@ impl<R> ShardCore<R> {
 
     /// Returns when the state machine's next timer (such as a reservation's expiry) is due, or `None` if no
     /// timer is pending.
-    pub fn deadlines(&self) -> Option<TimerDeadlines> {
+    pub fn timer_deadlines(&self) -> Option<TimerDeadlines> {
         Some(TimerDeadlines { next: self.engine.next_deadline()?, applied_time: self.engine.now() })
     }
 
@@ -400,7 +400,7 @@ impl<R> ShardCore<R> {
     }
 
     /// Returns the number of commands that this leader has accepted but not yet proposed.
-    pub fn backlog(&self) -> usize {
+    pub fn backlog_len(&self) -> usize {
         self.leader.as_ref().map_or(0, LeaderState::backlog_len)
     }
 }

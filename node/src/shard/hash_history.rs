@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn lagging_replica_shares_an_index() {
+    fn sample_overlaps_history_of_lagging_replica() {
         let newest_index = 200_000;
         let ahead = history_up_to(newest_index);
         for lag in [0, 1, 5, 63, 64, 1_000, 1_023, 1_025, 20_000, 60_000] {

@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_merge_only_with_same_confirmation() {
+    fn requests_merge_only_if_leadership_confirmation_matches() {
         let inbox = ShardInbox::default();
         for (range, is_leadership_confirmed) in
             [(0..2, true), (2..3, true), (3..4, false), (4..6, false), (6..7, true)]

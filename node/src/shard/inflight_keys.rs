@@ -6,7 +6,7 @@ use std::collections::hash_map::Entry;
 use engine::{IdempotencyFingerprint, UnixMillis};
 use smallvec::{SmallVec, smallvec};
 
-use super::prehashed::PrehashedMap;
+use super::prehashed_map::PrehashedMap;
 
 /// Maximum number of waiters per key, to bound memory. A well-behaved client retries only a few times.
 pub(super) const WAITERS_PER_KEY_MAX: usize = 16;

@@ -13,7 +13,7 @@ use engine::{
     Command, IdempotencyFingerprint, ProductId, Proposal, Query, Refusal, Shard, ShardResponse, StockClaim,
 };
 
-use super::inflight::PendingProposal;
+use super::inflight_batches::PendingProposal;
 use super::leader_state::LeaderState;
 use super::message::{CoreContext, ShardAction};
 use super::request::NotExecutedReason;
@@ -116,10 +116,10 @@ impl<R> LeaderState<R> {
         mut pending: PendingProposal<R>,
     ) {
         pending.meta.claim = None;
-        if self.parked.is_full() {
+        if self.parked_requests.is_full() {
             return self.reject(ctx, pending, NotExecutedReason::Overloaded);
         }
-        self.parked.repark(product, pending);
+        self.parked_requests.repark(product, pending);
     }
 
     /// Records that `command` is a duplicate of the in-flight request with `key`, and will share its result.
@@ -131,7 +131,7 @@ impl<R> LeaderState<R> {
     ) {
         if engine.has_lanes()
             && let Some(product) = requested_product(engine, command)
-            && let Some(unit_request) = self.parked.unit_request_mut(&product)
+            && let Some(unit_request) = self.parked_requests.unit_request_mut(&product)
         {
             unit_request.duplicate_keys.insert(key.scope_hash);
         }
@@ -140,12 +140,12 @@ impl<R> LeaderState<R> {
     /// Sends a unit request for each lane that has too few units for its first parked request, unless the
     /// lane's previous unit request is still unanswered.
     pub(super) fn request_units(&mut self, engine: &Shard, ctx: &mut CoreContext<'_, R>) {
-        if !engine.has_lanes() || self.parked.len() == 0 {
+        if !engine.has_lanes() || self.parked_requests.len() == 0 {
             return;
         }
-        let request_number = self.parked.take_sequence();
-        self.parked.update_queues(|product, queue| {
-            if queue.unit_request.as_ref().is_some_and(|inquiry| !inquiry.is_answered) {
+        let request_number = self.parked_requests.take_sequence();
+        self.parked_requests.update_queues(|product, queue| {
+            if queue.unit_request.as_ref().is_some_and(|unit_request| !unit_request.is_answered) {
                 return;
             }
             let (Some(lane), Some((_, head))) = (engine.lane_view(product), queue.head()) else { return };

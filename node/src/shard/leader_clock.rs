@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn latest_term_wins() {
+    fn estimate_follows_leader_of_latest_term() {
         let mut estimate = LeaderClockEstimate::default();
         estimate.record(reading_at(10), FIRST_TERM, UnixMillis(5_000));
         estimate.record(reading_at(20), SECOND_TERM, UnixMillis(4_000));
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn estimate_tracks_slewing_leader() {
+    fn estimate_tracks_slow_leader_clock() {
         let mut estimate = LeaderClockEstimate::default();
         let actual = |boot_ms: u64| 5_000 + boot_ms - boot_ms / 1_000;
         for boot_ms in (0..600_000).step_by(1_000) {

@@ -7,18 +7,18 @@ use engine::{
     Batch, DurationMillis, IdempotencyFingerprint, Proposal, Refusal, Shard, StockClaim, UnixMillis, limits,
 };
 
-use super::claims::PendingClaims;
 use super::clock::{ClockReading, LogClock, NodeTime};
-use super::confirm_queue::{ConfirmQueue, PendingReply};
+use super::idempotency_key_fence::RefusedKeyFence;
 #[cfg(feature = "injected-bugs")]
-use super::inflight;
-use super::inflight::{InflightBatches, PendingProposal, ProposalMeta};
+use super::inflight_batches;
+use super::inflight_batches::{InflightBatches, PendingProposal, ProposalMeta};
 use super::inflight_keys::{InflightKeys, Waiter, Waiters};
-use super::key_fence::RefusedKeyFence;
+use super::leadership_confirm_queue::{PendingReply, UnconfirmedReplies};
 use super::message::{CoreContext, ShardAction};
-use super::parked::ParkedRequests;
+use super::parked_requests::ParkedRequests;
 use super::payment_admission::SharedPaymentAdmission;
 use super::request::{LeaderReply, LeaderTerm, NotExecutedReason};
+use super::stock_claims::PendingClaims;
 use crate::log_entry::{self, BatchWithNonce};
 
 /// State of one leader term.
@@ -35,14 +35,14 @@ pub(super) struct LeaderState<R> {
     /// because anchoring also needs the timestamp of the newest log entry.
     node_times: Option<(ClockReading, Vec<NodeTime>)>,
     /// Commands waiting for the next batch.
-    pub(super) queued: VecDeque<PendingProposal<R>>,
-    pub(super) inflight: InflightBatches<R>,
+    pub(super) queued_commands: VecDeque<PendingProposal<R>>,
+    pub(super) inflight_batches: InflightBatches<R>,
     /// Requests that are held back until it is known whether there is stock for them.
-    pub(super) parked: ParkedRequests<R>,
+    pub(super) parked_requests: ParkedRequests<R>,
     /// Units of stock that are set aside (claimed) for commands that have not committed yet.
     pub(super) claims: PendingClaims,
     pub(super) inflight_keys: InflightKeys<R>,
-    pub(super) unconfirmed_replies: ConfirmQueue<R>,
+    pub(super) unconfirmed_replies: UnconfirmedReplies<R>,
     /// Remembers refused idempotency keys, so that a delayed duplicate of a refused request is rejected too.
     pub(super) key_fence: RefusedKeyFence,
     pub(super) payment_admission: SharedPaymentAdmission,
@@ -78,12 +78,12 @@ impl<R> LeaderState<R> {
             clock: None,
             clock_spread: DurationMillis(0),
             node_times: None,
-            queued: VecDeque::new(),
-            inflight: InflightBatches::new(first_nonce),
-            parked: ParkedRequests::new(next_parked_sequence),
+            queued_commands: VecDeque::new(),
+            inflight_batches: InflightBatches::new(first_nonce),
+            parked_requests: ParkedRequests::new(next_parked_sequence),
             claims: PendingClaims::default(),
             inflight_keys: InflightKeys::default(),
-            unconfirmed_replies: ConfirmQueue::default(),
+            unconfirmed_replies: UnconfirmedReplies::default(),
             key_fence: RefusedKeyFence::default(),
             payment_admission,
             current_arrived_at_us: 0,
@@ -103,7 +103,7 @@ impl<R> LeaderState<R> {
     /// Returns whether any work is pending, or the clock is not anchored yet.
     pub(super) fn needs_fast_ticks(&self, reading: ClockReading) -> bool {
         let is_idle = !self.is_backing_off
-            && self.inflight.is_empty()
+            && self.inflight_batches.is_empty()
             && self.backlog_len() == 0
             && self.unconfirmed_replies.is_empty();
         !is_idle || self.now(reading).is_none()
@@ -111,7 +111,7 @@ impl<R> LeaderState<R> {
 
     /// Returns the number of queued or parked commands.
     pub(super) fn backlog_len(&self) -> usize {
-        self.queued.len() + self.parked.len()
+        self.queued_commands.len() + self.parked_requests.len()
     }
 
     /// Returns the time on `clock`, or `None` until the leader is ready and the clock is anchored.
@@ -212,7 +212,7 @@ impl<R> LeaderState<R> {
     pub(super) fn enqueue(&mut self, mut pending: PendingProposal<R>, claim: Option<StockClaim>) {
         claim.iter().for_each(|claim| self.claims.acquire(claim));
         pending.meta.claim = claim;
-        self.queued.push_back(pending);
+        self.queued_commands.push_back(pending);
     }
 
     pub(super) fn release_claim(&mut self, meta: &ProposalMeta<R>) {
@@ -250,18 +250,18 @@ impl<R> LeaderState<R> {
         if capped_time < now {
             // More timers (such as reservation expiries) are due than one batch may process. Catch up with
             // empty batches first, so that no command gets an outdated timestamp.
-            if self.inflight.is_empty() {
+            if self.inflight_batches.is_empty() {
                 self.propose(engine, ctx, capped_time, 0);
             }
             return;
         }
-        while !self.queued.is_empty() && self.inflight.has_capacity() {
+        while !self.queued_commands.is_empty() && self.inflight_batches.has_capacity() {
             let count = self.next_batch_len();
             #[cfg(feature = "injected-bugs")]
-            inflight::maybe_inject_reordering(&mut self.queued.make_contiguous()[..count]);
+            inflight_batches::maybe_inject_reordering(&mut self.queued_commands.make_contiguous()[..count]);
             self.propose(engine, ctx, now, count);
         }
-        if should_advance_time && self.inflight.is_empty() {
+        if should_advance_time && self.inflight_batches.is_empty() {
             self.propose(engine, ctx, now, 0);
         }
     }
@@ -269,7 +269,7 @@ impl<R> LeaderState<R> {
     /// Returns how many queued commands fit in one batch, at least one.
     fn next_batch_len(&self) -> usize {
         let mut weight = 0;
-        let fitting = self.queued.iter().take_while(|pending| {
+        let fitting = self.queued_commands.iter().take_while(|pending| {
             weight += log_entry::command_weight(&pending.proposal.command);
             weight <= self.batch_weight_max
         });
@@ -278,9 +278,9 @@ impl<R> LeaderState<R> {
 
     /// Proposes the first `count` queued commands as one batch.
     fn propose(&mut self, engine: &Shard, ctx: &mut CoreContext<'_, R>, now: UnixMillis, count: usize) {
-        let nonce = self.inflight.next_nonce();
+        let nonce = self.inflight_batches.next_nonce();
         let (proposals, metas): (Vec<Proposal>, Vec<ProposalMeta<R>>) =
-            self.queued.drain(..count).map(|pending| (pending.proposal, pending.meta)).unzip();
+            self.queued_commands.drain(..count).map(|pending| (pending.proposal, pending.meta)).unzip();
         let arrival_times: Vec<u64> = metas.iter().map(|meta| meta.arrived_at_us).collect();
         ctx.record_queue_latency(&arrival_times);
         let command_count = proposals.len();
@@ -291,7 +291,7 @@ impl<R> LeaderState<R> {
             batch: Batch { now, state_machine_version: engine.state_machine_version(), proposals },
         });
         let payload = log_entry::to_payload(&batch);
-        self.inflight.insert(batch, metas, ctx.clock_reading.boot_us);
+        self.inflight_batches.insert(batch, metas, ctx.clock_reading.boot_us);
         ctx.actions.push(ShardAction::Propose {
             nonce,
             leader_term: self.leader_term,
@@ -304,7 +304,7 @@ impl<R> LeaderState<R> {
     pub(super) fn time_out_requests(&mut self, ctx: &mut CoreContext<'_, R>) {
         let Some(now) = self.now(ctx.clock_reading) else { return };
         let mut expired = self.take_queued(|pending| pending.proposal.not_after < now);
-        expired.append(&mut self.parked.take_expired(now));
+        expired.append(&mut self.parked_requests.take_expired(now));
         ctx.record_queue_latency(
             &expired.iter().map(|pending| pending.meta.arrived_at_us).collect::<Vec<_>>(),
         );
@@ -312,19 +312,23 @@ impl<R> LeaderState<R> {
         for pending in self.unconfirmed_replies.take_expired(now) {
             ctx.reply(pending.waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::Expired));
         }
-        for waiter in self.inflight.take_expired(now).into_iter().chain(self.inflight_keys.take_expired(now))
+        for waiter in self
+            .inflight_batches
+            .take_expired_waiters(now)
+            .into_iter()
+            .chain(self.inflight_keys.take_expired(now))
         {
             ctx.reply(waiter.reply_to, LeaderReply::Unknown);
         }
     }
 
     fn take_queued(&mut self, predicate: impl Fn(&PendingProposal<R>) -> bool) -> Vec<PendingProposal<R>> {
-        if !self.queued.iter().any(&predicate) {
+        if !self.queued_commands.iter().any(&predicate) {
             return Vec::new();
         }
         let (removed, rest): (Vec<PendingProposal<R>>, _) =
-            std::mem::take(&mut self.queued).into_iter().partition(predicate);
-        self.queued = rest.into();
+            std::mem::take(&mut self.queued_commands).into_iter().partition(predicate);
+        self.queued_commands = rest.into();
         removed.iter().for_each(|pending| self.release_claim(&pending.meta));
         removed
     }
@@ -332,13 +336,13 @@ impl<R> LeaderState<R> {
     /// Ends the term. Callers whose commands were already proposed get `Unknown`. All others get `NotLeader`.
     pub(super) fn step_down(mut self, ctx: &mut CoreContext<'_, R>) {
         let queued = self.take_queued(|_| true);
-        for pending in queued.into_iter().chain(self.parked.drain()) {
+        for pending in queued.into_iter().chain(self.parked_requests.drain()) {
             self.reject(ctx, pending, NotExecutedReason::NotLeader);
         }
         for pending in self.unconfirmed_replies.drain() {
             ctx.reply(pending.waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::NotLeader));
         }
-        for waiter in self.inflight.drain().into_iter().chain(self.inflight_keys.drain()) {
+        for waiter in self.inflight_batches.drain().into_iter().chain(self.inflight_keys.drain()) {
             ctx.reply(waiter.reply_to, LeaderReply::Unknown);
         }
     }

@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn new_membership_entry_outdates_metrics() {
+    fn metrics_are_outdated_after_leader_appends_membership() {
         let entry = |term, index| Some(LogId { leader_id: LeaderId { term, node_id: 1 }, index });
         let outdated =
             |in_metrics, in_log| is_membership_outdated(in_metrics, in_log, LeaderTerm { term: 4, node: 1 });

@@ -6,30 +6,30 @@
 //! from openraft to the actor's [`inbox`].
 
 mod admission;
-mod claims;
+mod batch_completion;
 pub mod clock;
 pub mod clock_poller;
-mod completion;
-mod confirm_queue;
 pub mod core;
 pub mod hash_history;
+pub mod idempotency_key_fence;
 pub mod inbox;
-mod inflight;
+mod inflight_batches;
 mod inflight_keys;
-pub mod key_fence;
 mod lane_shortage;
 mod leader_clock;
 pub mod leader_info;
 mod leader_state;
 pub mod leadership_check;
+mod leadership_confirm_queue;
 pub mod message;
-mod parked;
+mod parked_requests;
+mod parked_retry;
 pub mod payment_admission;
-mod prehashed;
+mod prehashed_map;
 pub(crate) mod proposer;
 pub mod reply;
 pub mod request;
 pub mod snapshot_trigger;
 pub mod state_machine;
 pub mod stats;
-mod unpark;
+mod stock_claims;

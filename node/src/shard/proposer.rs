@@ -10,7 +10,7 @@ use raft::types::{LeaderId, Payload};
 use tokio::sync::mpsc;
 
 use super::inbox::{InternalWork, ShardInbox};
-use super::inflight::INFLIGHT_BATCHES_MAX;
+use super::inflight_batches::INFLIGHT_BATCHES_MAX;
 use super::message::ShardMessage;
 use super::request::LeaderTerm;
 use super::state_machine::Raft;

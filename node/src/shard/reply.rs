@@ -15,12 +15,12 @@ enum ReplyTarget {
     Local(oneshot::Sender<LeaderReply>),
     /// A forwarded batch of one request, which needs no shared state.
     Single(OnComplete),
-    Group(Arc<ReplyGroup>, usize),
+    Batch(Arc<BatchReplies>, usize),
 }
 
-struct ReplyGroup(Mutex<GroupState>);
+struct BatchReplies(Mutex<BatchState>);
 
-struct GroupState {
+struct BatchState {
     replies: Vec<LeaderReply>,
     missing_count: usize,
     on_complete: Option<OnComplete>,
@@ -43,13 +43,13 @@ impl ReplyTo {
         on_complete: impl FnOnce(Vec<LeaderReply>) + Send + 'static,
     ) -> impl ExactSizeIterator<Item = ReplyTo> {
         let on_complete: OnComplete = Box::new(on_complete);
-        let (mut single, group) = if count == 1 {
+        let (mut single, batch_replies) = if count == 1 {
             (Some(on_complete), None)
         } else {
-            (None, Some(ReplyGroup::new(count, on_complete)))
+            (None, Some(BatchReplies::new(count, on_complete)))
         };
-        (0..count).map(move |index| match &group {
-            Some(group) => ReplyTo(Some(ReplyTarget::Group(Arc::clone(group), index))),
+        (0..count).map(move |index| match &batch_replies {
+            Some(batch) => ReplyTo(Some(ReplyTarget::Batch(Arc::clone(batch), index))),
             None => ReplyTo(single.take().map(ReplyTarget::Single)),
         })
     }
@@ -64,7 +64,7 @@ impl ReplyTo {
             // A failed send is ignored, because it only means that the caller stopped waiting.
             Some(ReplyTarget::Local(sender)) => drop(sender.send(reply)),
             Some(ReplyTarget::Single(on_complete)) => on_complete(vec![reply]),
-            Some(ReplyTarget::Group(group, index)) => group.complete(index, reply),
+            Some(ReplyTarget::Batch(batch, index)) => batch.complete(index, reply),
         }
     }
 }
@@ -75,14 +75,14 @@ impl Drop for ReplyTo {
     }
 }
 
-impl ReplyGroup {
-    fn new(count: usize, on_complete: OnComplete) -> Arc<ReplyGroup> {
-        let state = GroupState {
+impl BatchReplies {
+    fn new(count: usize, on_complete: OnComplete) -> Arc<BatchReplies> {
+        let state = BatchState {
             replies: vec![LeaderReply::Unknown; count],
             missing_count: count,
             on_complete: Some(on_complete),
         };
-        Arc::new(ReplyGroup(Mutex::new(state)))
+        Arc::new(BatchReplies(Mutex::new(state)))
     }
 
     fn complete(&self, index: usize, reply: LeaderReply) {

@@ -9,10 +9,10 @@ use raft::types::NodeId;
 pub struct SnapshotTrigger {
     /// Minimum log size between two snapshots.
     min_log_bytes: u64,
-    snapshot_bytes: u64,
+    last_snapshot_bytes: u64,
     /// The threshold is raised by this many steps, each 1/32 of the threshold.
     stagger_steps: u64,
-    log_bytes: u64,
+    log_bytes_since_snapshot: u64,
 }
 
 impl SnapshotTrigger {
@@ -21,27 +21,37 @@ impl SnapshotTrigger {
     ///
     /// The margin staggers snapshots. All replicas apply the same log, so they could otherwise snapshot at
     /// the same entry and slow down together. The same applies to equally busy shards on one node.
-    pub fn new(min_log_bytes: u64, snapshot_bytes: u64, node: NodeId, shard: ShardId) -> SnapshotTrigger {
+    pub fn new(
+        min_log_bytes: u64,
+        last_snapshot_bytes: u64,
+        node: NodeId,
+        shard: ShardId,
+    ) -> SnapshotTrigger {
         let replica_number = (node % 8) + u64::from(shard.0) * 3;
         // Multiplying by 5 modulo 8 spreads the margins, so that consecutive replica numbers differ widely.
-        SnapshotTrigger { min_log_bytes, snapshot_bytes, stagger_steps: replica_number * 5 % 8, log_bytes: 0 }
+        SnapshotTrigger {
+            min_log_bytes,
+            last_snapshot_bytes,
+            stagger_steps: replica_number * 5 % 8,
+            log_bytes_since_snapshot: 0,
+        }
     }
 
     /// Counts applied log bytes and returns whether a snapshot is due. The threshold is at least the size of
     /// the last snapshot, which limits write amplification for a large state.
     pub fn record_applied(&mut self, bytes: u64) -> bool {
-        self.log_bytes = self.log_bytes.saturating_add(bytes);
-        let threshold = self.min_log_bytes.max(self.snapshot_bytes);
-        self.log_bytes >= threshold.saturating_add(threshold / 32 * self.stagger_steps)
+        self.log_bytes_since_snapshot = self.log_bytes_since_snapshot.saturating_add(bytes);
+        let threshold = self.min_log_bytes.max(self.last_snapshot_bytes);
+        self.log_bytes_since_snapshot >= threshold.saturating_add(threshold / 32 * self.stagger_steps)
     }
 
     pub fn set_snapshot_bytes(&mut self, bytes: u64) {
-        self.snapshot_bytes = bytes;
+        self.last_snapshot_bytes = bytes;
     }
 
     /// Resets the count after a snapshot is requested or installed.
     pub fn reset(&mut self) {
-        self.log_bytes = 0;
+        self.log_bytes_since_snapshot = 0;
     }
 }
 

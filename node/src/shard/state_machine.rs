@@ -14,7 +14,7 @@ use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, Raf
 use raft::io_throttle::IoThrottle;
 use raft::snapshot::{self, SnapshotFile, SnapshotStore, SnapshotWriter};
 use raft::types::{Entry, LogId, RaftTypes, SnapshotMeta, StoredMembership};
-use raft::{blocking, process};
+use raft::{blocking, fatal_exit};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
@@ -136,7 +136,7 @@ impl ShardStateMachine {
         if let Some(version) =
             batch.activated_state_machine_version().filter(|&version| version > max_state_machine_version)
         {
-            process::exit_with_error(&format!(
+            fatal_exit::exit_with_error(&format!(
                 "shard {shard} requires rules version {version} from {log_id}, but this node supports only \
                  versions 1 to {max_state_machine_version}: exiting with data intact; start this node with a newer flashsale"
             ));
@@ -246,8 +246,8 @@ impl RaftSnapshotBuilder<RaftTypes> for ShardSnapshotBuilder {
         let (snapshots, shard) = (self.snapshots.clone(), self.shard);
         let current = blocking::run(move || snapshots.current(shard).map_err(io::Error::other)).await??;
         match current {
-            Some(current) => self.build_next(state, current).await,
-            None => self.build_first(state).await,
+            Some(current) => self.build_replacement_snapshot(state, current).await,
+            None => self.build_first_snapshot(state).await,
         }
     }
 }
@@ -264,7 +264,11 @@ impl ShardSnapshotBuilder {
     /// Builds a snapshot to replace `current`. If the write is postponed, returns `current` instead and
     /// reports a snapshot size of zero. The actor waits longer after a larger snapshot, so zero makes it
     /// request the next one as early as possible.
-    async fn build_next(&self, state: StateSnapshot, current: SnapshotFile) -> Result<Snapshot, io::Error> {
+    async fn build_replacement_snapshot(
+        &self,
+        state: StateSnapshot,
+        current: SnapshotFile,
+    ) -> Result<Snapshot, io::Error> {
         match self.write(state).await? {
             Ok(snapshot) => Ok(snapshot),
             Err(SnapshotPostponed { cause, error }) => {
@@ -277,7 +281,7 @@ impl ShardSnapshotBuilder {
 
     /// Builds the first snapshot, retrying while postponed. Memory grows meanwhile, because `state` is a
     /// copy-on-write view that keeps the old version of every page that the shard modifies.
-    async fn build_first(&self, state: StateSnapshot) -> Result<Snapshot, io::Error> {
+    async fn build_first_snapshot(&self, state: StateSnapshot) -> Result<Snapshot, io::Error> {
         let mut backoff = DISK_FULL_BACKOFF_MIN;
         loop {
             match self.write(state.clone()).await? {

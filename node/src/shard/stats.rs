@@ -13,7 +13,7 @@ use super::clock;
 use crate::windowed_min::WindowedMin;
 
 /// Histogram buckets for batch sizes, up to [`COMMANDS_PER_BATCH`](engine::limits::COMMANDS_PER_BATCH).
-const BATCH_SIZE_SCALE: BucketLayout =
+const BATCH_SIZE_BUCKETS: BucketLayout =
     BucketLayout::counts(&[1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000]);
 
 /// Processing stage of a request on the shard's leader.
@@ -48,7 +48,7 @@ pub struct ShardStats {
     event_sequence: watch::Sender<u64>,
     backlog: AtomicU64,
     compared_index: AtomicU64,
-    differing_replicas: AtomicU64,
+    differing_replica_count: AtomicU64,
     clock_spread_ms: AtomicU64,
     active_state_machine_version: AtomicU16,
     agreed_state_machine_version: AtomicU16,
@@ -59,7 +59,7 @@ impl Default for ShardStats {
     fn default() -> ShardStats {
         let latency = || Histogram::new(BucketLayout::LATENCY);
         ShardStats {
-            batch_commands: Histogram::new(BATCH_SIZE_SCALE),
+            batch_commands: Histogram::new(BATCH_SIZE_BUCKETS),
             leadership_check_us: latency(),
             apply_us: latency(),
             gateway_us: latency(),
@@ -71,7 +71,7 @@ impl Default for ShardStats {
             event_sequence: watch::Sender::new(0),
             backlog: AtomicU64::default(),
             compared_index: AtomicU64::default(),
-            differing_replicas: AtomicU64::default(),
+            differing_replica_count: AtomicU64::default(),
             clock_spread_ms: AtomicU64::default(),
             active_state_machine_version: AtomicU16::default(),
             agreed_state_machine_version: AtomicU16::default(),
@@ -132,9 +132,10 @@ impl ShardStats {
     }
 
     /// Records a comparison of state hashes at log `index`, in which `differing_count` replicas disagreed.
-    pub(crate) fn record_comparison(&self, index: u64, differing_count: usize) {
+    pub(crate) fn record_state_comparison(&self, index: u64, differing_count: usize) {
         self.compared_index.store(index, Ordering::Relaxed);
-        self.differing_replicas.store(u64::try_from(differing_count).unwrap_or(u64::MAX), Ordering::Relaxed);
+        self.differing_replica_count
+            .store(u64::try_from(differing_count).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
     /// Records the shard's active state machine version. The highest version is kept, because a replica that
@@ -165,8 +166,8 @@ impl ShardStats {
     }
 
     /// Returns the number of replicas whose state differed in the last comparison.
-    pub fn differing_replicas(&self) -> u64 {
-        self.differing_replicas.load(Ordering::Relaxed)
+    pub fn differing_replica_count(&self) -> u64 {
+        self.differing_replica_count.load(Ordering::Relaxed)
     }
 
     /// Returns how many payments need an operator's attention, by cause.

@@ -59,7 +59,7 @@ impl Beacon {
     ) -> Result<Signature, String> {
         let mut failures = Vec::new();
         for (relay, number) in self.relays.iter().zip(1..) {
-            let (count, failure) = match timeout(FETCH_TIMEOUT, relay.fetch(round)).await {
+            let (counter, failure) = match timeout(FETCH_TIMEOUT, relay.fetch(round)).await {
                 Ok(Ok(signature)) if self.is_valid_signature(round, signature).await => {
                     stats.verified.fetch_add(1, Ordering::Relaxed);
                     return Ok(signature);
@@ -68,7 +68,7 @@ impl Beacon {
                 Ok(Err(cause)) => (&stats.failed, cause),
                 Err(_) => (&stats.failed, "timed out".to_owned()),
             };
-            count.fetch_add(1, Ordering::Relaxed);
+            counter.fetch_add(1, Ordering::Relaxed);
             failures.push(format!("relay {number}: {failure}"));
         }
         Err(if failures.is_empty() { "`draw.beacon_urls` is empty".to_owned() } else { failures.join("; ") })

@@ -55,16 +55,16 @@ impl Node {
     }
 }
 
-/// Runs the closure `queries` on the replica's state. `count` is the number of queries that the closure
+/// Runs the closure `queries` on the replica's state. `query_count` is the number of queries that the closure
 /// answers. Returns `None` if the replica stops.
 pub(crate) async fn run_queries<T: Send + 'static>(
     replica: &Replica,
-    count: usize,
+    query_count: usize,
     queries: impl FnOnce(&Shard) -> T + Send + 'static,
 ) -> Option<T> {
     // The queued closure owns the permits, so the limit also holds for callers that stop waiting.
-    let queued = Arc::clone(&replica.local_reads.queue_permits);
-    let permits = queued.acquire_many_owned(u32::try_from(count).ok()?).await.ok()?;
+    let semaphore = Arc::clone(&replica.local_reads.queue_permits);
+    let permits = semaphore.acquire_many_owned(u32::try_from(query_count).ok()?).await.ok()?;
     let read = replica.inbox.inspect(move |core| {
         drop(permits);
         queries(core.engine())
@@ -83,17 +83,24 @@ pub(crate) fn is_replica_current(
     replica: &Replica,
     node: NodeId,
     peers: &PeerPool,
-    election_max: Duration,
+    election_timeout_max: Duration,
 ) -> bool {
     let (reads, now_ms) = (&replica.local_reads, ClockReading::now().boot_ms);
     if now_ms >= reads.next_check_ms.load(Ordering::Acquire) {
-        reads.is_current.store(check_replica_current(replica, node, peers, election_max), Ordering::Relaxed);
+        reads
+            .is_current
+            .store(check_replica_current(replica, node, peers, election_timeout_max), Ordering::Relaxed);
         reads.next_check_ms.store(now_ms + CHECK_INTERVAL_MS, Ordering::Release);
     }
     reads.is_current.load(Ordering::Relaxed)
 }
 
-fn check_replica_current(replica: &Replica, node: NodeId, peers: &PeerPool, election_max: Duration) -> bool {
+fn check_replica_current(
+    replica: &Replica,
+    node: NodeId,
+    peers: &PeerPool,
+    election_timeout_max: Duration,
+) -> bool {
     let (leader, committed) = {
         let metrics = replica.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -101,7 +108,7 @@ fn check_replica_current(replica: &Replica, node: NodeId, peers: &PeerPool, elec
     };
     let (Some(leader), Some(committed)) = (leader, committed) else { return false };
     let is_in_contact = if leader == node {
-        leadership::group_status(&replica.raft, election_max * 2).is_leader
+        leadership::group_status(&replica.raft, election_timeout_max * 2).is_leader
     } else {
         peers.connected_nodes().contains(&leader)
     };

@@ -77,7 +77,7 @@ impl ProofCache {
             return Some(document);
         }
         timeout(CATCH_UP_TIMEOUT, wait_for_draw_phase(replica, &draw)).await.ok()?;
-        let building = Arc::clone(&self.build_lock).lock_owned().await;
+        let build_guard = Arc::clone(&self.build_lock).lock_owned().await;
         if let Some(document) = self.get(key) {
             return Some(document);
         }
@@ -88,7 +88,7 @@ impl ProofCache {
         let cache = Arc::clone(self);
         // The thread fills the cache itself, because the build can outlast the request.
         let build = tokio::task::spawn_blocking(move || {
-            let _building = building;
+            let _build_guard = build_guard;
             let mut proof = build_proof(snapshot.into_contents())?;
             if !key.is_draw_done {
                 (proof.signature, proof.winners) = (None, None);
@@ -120,14 +120,14 @@ async fn fetch_proof(remote_cache: RemoteShardCache, shard: ShardId, draw: DrawV
     if let Some(document) = remote_cache.proofs().get(key) {
         return Some(document);
     }
-    let fetching = Arc::clone(&remote_cache.proofs().fetch_lock).lock_owned().await;
+    let fetch_guard = Arc::clone(&remote_cache.proofs().fetch_lock).lock_owned().await;
     if let Some(document) = remote_cache.proofs().get(key) {
         return Some(document);
     }
     // The transfer runs in its own task, because it can outlast the request. It stops at the first failed
     // call.
     let transfer = tokio::spawn(async move {
-        let _fetching = fetching;
+        let _fetch_guard = fetch_guard;
         let mut document = Vec::new();
         loop {
             let request = ProofChunkRequest { draw: draw.clone(), offset: document.len() };

@@ -63,7 +63,7 @@ pub(crate) struct WaitingListTaskRunner {
 
 impl Node {
     pub fn beacon(&self) -> &Beacon {
-        &self.beacon
+        &self.randomness_beacon
     }
 
     pub fn beacon_fetch_stats(&self) -> &BeaconFetchStats {
@@ -76,7 +76,7 @@ impl WaitingListTaskRunner {
         WaitingListTaskRunner {
             replicas: node.replicas.clone(),
             router: node.router().clone(),
-            beacon: node.beacon.clone(),
+            beacon: node.randomness_beacon.clone(),
             fetch_stats: Arc::clone(&node.beacon_fetch_stats),
             draw_entries_per_command,
             commitment_threads: Semaphore::new(COMPUTE_THREADS_MAX),

@@ -44,7 +44,7 @@ pub(crate) struct WaitingListsViews {
 
 #[derive(Clone, Copy)]
 struct LastUpdate {
-    applied: Option<LogId>,
+    applied_log_id: Option<LogId>,
     fresh_until: Instant,
 }
 
@@ -99,7 +99,7 @@ impl Node {
 }
 
 /// Updates the views of the shards that this node leads, until `stop` is cancelled.
-pub(crate) async fn run(
+pub(crate) async fn run_view_updates(
     replicas: Replicas,
     cache: Arc<ProductCache>,
     shard_count: u16,
@@ -108,7 +108,7 @@ pub(crate) async fn run(
     let updates = async {
         loop {
             sleep(POLL_INTERVAL).await;
-            for replica in replicas.all() {
+            for replica in replicas.open_replicas() {
                 if replica.leader_info.borrow().is_some() {
                     refresh_views(&replica, &cache, shard_count).await;
                 }
@@ -155,7 +155,7 @@ pub(crate) async fn handle_views_request(
         refresh_views(replica, cache, shard_count).await.ok_or(Refusal::Stopping)?;
     }
     let last_update = replica.waiting_list_views.last_update.lock().await;
-    let read_at_index = last_update.and_then(|last| last.applied).map_or(0, |applied| applied.index);
+    let read_at_index = last_update.and_then(|last| last.applied_log_id).map_or(0, |applied| applied.index);
     let views = Arc::clone(&replica.waiting_list_views.views.borrow());
     let start = views.partition_point(|view| Some(&view.group) <= request.after_group.as_ref());
     let limit = if read_at_index > request.since_index { GROUPS_PER_PAGE } else { 0 };
@@ -167,8 +167,10 @@ pub(crate) async fn handle_views_request(
 async fn refresh_views(replica: &Replica, cache: &ProductCache, shard_count: u16) -> Option<()> {
     let WaitingListsViews { views: published, last_update } = &replica.waiting_list_views;
     let mut last_update = last_update.lock().await;
-    let applied = replica.inbox.inspect(|core| core.applied()).await?;
-    if last_update.is_some_and(|last| last.applied == applied || Instant::now() < last.fresh_until) {
+    let applied_log_id = replica.inbox.inspect(|core| core.last_applied()).await?;
+    if last_update
+        .is_some_and(|last| last.applied_log_id == applied_log_id || Instant::now() < last.fresh_until)
+    {
         return Some(());
     }
     // The engine can list just the groups that have a queue, a draw or a waitlist, but it blocks the shard
@@ -183,7 +185,7 @@ async fn refresh_views(replica: &Replica, cache: &ProductCache, shard_count: u16
         read_in_steps(replica, cache, shard_count).await?
     };
     let interval = (UPDATE_INTERVAL_MIN + Duration::from_millis(groups_read as u64)).min(UPDATE_INTERVAL_MAX);
-    *last_update = Some(LastUpdate { applied, fresh_until: Instant::now() + interval });
+    *last_update = Some(LastUpdate { applied_log_id, fresh_until: Instant::now() + interval });
     published.send_replace(views.into());
     Some(())
 }

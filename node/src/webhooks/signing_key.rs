@@ -9,7 +9,7 @@ use hmac::{Hmac, Mac};
 use sha2::Sha256;
 
 const KEY_PREFIX: &str = "whsec_";
-const KEY_BYTES: std::ops::RangeInclusive<usize> = 24..=64;
+const KEY_LENGTH_RANGE: std::ops::RangeInclusive<usize> = 24..=64;
 
 /// A secret shared with the receiver of a webhook. The `Debug` output hides it.
 #[derive(Clone)]
@@ -32,7 +32,7 @@ impl FromStr for SigningKey {
 
     fn from_str(text: &str) -> Result<SigningKey, InvalidSigningKey> {
         let bytes = text.strip_prefix(KEY_PREFIX).and_then(|key| STANDARD.decode(key).ok());
-        let bytes = bytes.filter(|bytes| KEY_BYTES.contains(&bytes.len())).ok_or(InvalidSigningKey)?;
+        let bytes = bytes.filter(|bytes| KEY_LENGTH_RANGE.contains(&bytes.len())).ok_or(InvalidSigningKey)?;
         Ok(SigningKey(Hmac::new_from_slice(&bytes).map_err(|_| InvalidSigningKey)?))
     }
 }
@@ -58,12 +58,17 @@ mod tests {
 
     #[test]
     fn malformed_keys_are_rejected() {
-        let key = |bytes: usize| format!("whsec_{}", STANDARD.encode(vec![7; bytes]));
-        for valid in [key(24), key(64)] {
+        let key_of_length = |bytes: usize| format!("whsec_{}", STANDARD.encode(vec![7; bytes]));
+        for valid in [key_of_length(24), key_of_length(64)] {
             assert!(valid.parse::<SigningKey>().is_ok(), "{valid}");
         }
-        for invalid in [key(23), key(65), "whsec_".to_owned(), "whsec_?".to_owned(), key(32)[6..].to_owned()]
-        {
+        for invalid in [
+            key_of_length(23),
+            key_of_length(65),
+            "whsec_".to_owned(),
+            "whsec_?".to_owned(),
+            key_of_length(32)[6..].to_owned(),
+        ] {
             assert_eq!(invalid.parse::<SigningKey>().err(), Some(InvalidSigningKey), "{invalid}");
         }
     }

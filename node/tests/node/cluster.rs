@@ -17,7 +17,7 @@ use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep, timeout};
 
 pub(crate) const SHARD: ShardId = ShardId(0);
-pub(crate) const TIMING: RaftTiming = RaftTiming {
+pub(crate) const RAFT_TIMING: RaftTiming = RaftTiming {
     heartbeat: Duration::from_millis(100),
     election_min: Duration::from_secs(1),
     election_max: Duration::from_secs(2),
@@ -34,7 +34,7 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) async fn start() -> Cluster {
-        Cluster::start_with_env(TIMING, |_, _| Env::real()).await
+        Cluster::start_with_env(RAFT_TIMING, |_, _| Env::real()).await
     }
 
     /// Starts each node with the environment that `env` returns for its id and the member addresses.
@@ -90,12 +90,12 @@ pub(crate) fn node_config(node: u64, members: BTreeMap<u64, String>, data_dir: &
         cluster: "test".to_owned(),
         node,
         http_address: String::new(),
-        replica_count: Config::default_replicas(members.len()),
+        replica_count: Config::default_replica_count(members.len()),
         attributes: BTreeMap::new(),
         members,
         shard_count: 1,
         data_dir: data_dir.join(node.to_string()),
-        timing: TIMING,
+        timing: RAFT_TIMING,
         segment_bytes: 4 << 20,
         cache_bytes: 16 << 20,
         snapshot_log_bytes: 64 << 20,
@@ -119,8 +119,8 @@ pub(crate) async fn wait_until(description: &str, mut condition: impl AsyncFnMut
     wait.await.unwrap_or_else(|_| panic!("timed out waiting until {description}"));
 }
 
-pub(crate) async fn put_products(node: &Node, numbers: std::ops::Range<usize>) {
-    let puts = futures_util::stream::iter(numbers.map(|number| async move {
+pub(crate) async fn put_products(node: &Node, product_numbers: std::ops::Range<usize>) {
+    let puts = futures_util::stream::iter(product_numbers.map(|number| async move {
         let command = Command::PutProduct(Box::new(put_product_command(number)));
         node.request(SHARD, ShardOp::Command(command, None), Instant::now() + TEST_TIMEOUT).await
     }));

@@ -16,7 +16,7 @@ fn adjust_stock_op(delta: i64) -> ShardOp {
 }
 
 #[tokio::test(flavor = "local")]
-async fn delayed_request_is_fenced_by_a_refusal_after_its_arrival() {
+async fn delayed_request_is_rejected_if_its_key_was_refused_meanwhile() {
     let cluster = Cluster::start().await;
     put_products(&cluster.leader, 0..1).await;
     let (arrived_at, router) = (Instant::now(), cluster.leader.router());

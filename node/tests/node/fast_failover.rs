@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use node::{Env, Node, RaftTiming};
-use raft::peer::{Direction, FrameKind, SplitStream, Tcp, Transport};
+use raft::peer::{Direction, FrameKind, SplitStream, TcpTransport, Transport};
 use tokio::io::{copy, duplex, split};
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::{Cluster, TEST_TIMEOUT, TIMING, put_products, shard_stats, wait_until};
+use crate::cluster::{Cluster, RAFT_TIMING, TEST_TIMEOUT, put_products, shard_stats, wait_until};
 
 /// Returns the leader that each node currently knows.
 fn known_leaders<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Vec<Option<u64>> {
@@ -20,9 +20,10 @@ fn known_leaders<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Vec<Option<u6
 /// The leader stops while one follower is shutting down. That follower starts no election, but it must still
 /// vote for the other follower.
 #[tokio::test(flavor = "local")]
-async fn departing_follower_lets_the_other_replace_dead_leader() {
+async fn follower_that_is_shutting_down_still_votes_to_replace_dead_leader() {
     // Election timeouts exceed the test's timeout, so only fast failover can elect a leader.
-    let timing = RaftTiming { election_min: 10 * TEST_TIMEOUT, election_max: 20 * TEST_TIMEOUT, ..TIMING };
+    let timing =
+        RaftTiming { election_min: 10 * TEST_TIMEOUT, election_max: 20 * TEST_TIMEOUT, ..RAFT_TIMING };
     for departing_index in [0, 1] {
         let cluster = Cluster::start_with_env(timing, |_, _| Env::real()).await;
         // A follower denies its vote if its log is longer than the candidate's. Wait until all logs are
@@ -65,12 +66,12 @@ impl Transport for FaultyTransport {
                 return Err(io::ErrorKind::ConnectionRefused.into());
             }
             if self.partitioned_address.as_deref() != Some(address) {
-                return Tcp.dial(address).await;
+                return TcpTransport.dial(address).await;
             }
             if self.partition_trigger.is_cancelled() {
                 return pending().await;
             }
-            let SplitStream { mut reader, mut writer } = Tcp.dial(address).await?;
+            let SplitStream { mut reader, mut writer } = TcpTransport.dial(address).await?;
             let (near, far) = duplex(1 << 20);
             let partition_trigger = self.partition_trigger.clone();
             tokio::spawn(async move {
@@ -90,7 +91,7 @@ impl Transport for FaultyTransport {
 #[tokio::test(flavor = "local")]
 async fn live_leader_survives_refused_connections_and_partition() {
     let partition_trigger = CancellationToken::new();
-    let cluster = Cluster::start_with_env(TIMING, |node, addresses| {
+    let cluster = Cluster::start_with_env(RAFT_TIMING, |node, addresses| {
         let address = |id: u64| Some(addresses[&id].clone());
         let (refused_address, partitioned_address) = match node {
             1 => (None, address(3)),
@@ -118,10 +119,11 @@ async fn live_leader_survives_refused_connections_and_partition() {
     partition_trigger.cancel();
     // Node 3 is now cut off from the leader, so it requests a pre-vote from node 2. A second request shows
     // that node 2 denied the first.
-    let pre_votes = || partitioned_follower.peers().counters().frames(Direction::Out, FrameKind::PreVote);
-    let pre_votes_before = pre_votes();
+    let pre_vote_count =
+        || partitioned_follower.peers().counters().frames(Direction::Out, FrameKind::PreVote);
+    let pre_votes_before = pre_vote_count();
     wait_until("the leader changes or the pre-vote is denied", async || {
-        known_leaders([refused_follower]) != [Some(1)] || pre_votes() >= pre_votes_before + 2
+        known_leaders([refused_follower]) != [Some(1)] || pre_vote_count() >= pre_votes_before + 2
     })
     .await;
     assert_eq!(known_leaders([&cluster.leader, refused_follower]), [Some(1); 2]);

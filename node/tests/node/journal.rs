@@ -13,7 +13,7 @@ use engine::{
 use node::journal::{EVENT_FEED_CONSUMER, JournalReadError, JournalRetention, JournalStats};
 use node::shard::payment_admission::AdmitAll;
 use node::shard::request::ShardOp;
-use node::{Config, Node, NodeReplacement, ReplaceStage};
+use node::{Config, Node, NodeReplacement, ReplicaChangeStage};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::time::Instant;
@@ -123,7 +123,7 @@ impl JournalCluster {
     }
 
     /// Returns the paths of the node's finished journal segment files, oldest first.
-    fn segments(&self, id: u64) -> Vec<PathBuf> {
+    fn segment_paths(&self, id: u64) -> Vec<PathBuf> {
         let paths = std::fs::read_dir(self.journal_dir(id)).unwrap().map(|entry| entry.unwrap().path());
         let mut segments: Vec<_> = paths.filter(|path| path.extension().unwrap() == "events").collect();
         segments.sort();
@@ -159,7 +159,7 @@ async fn follower_fetches_events_after_snapshot_install_and_damage() {
     // openraft postpones purging the entries that it is still trying to send. Wait for the purge, or node 3
     // could catch up from the log instead of a snapshot.
     wait_until("the entries that node 3 lacks are purged", async || {
-        let mut statuses = cluster.nodes.values().flat_map(Node::group_statuses);
+        let mut statuses = cluster.nodes.values().flat_map(Node::raft_group_statuses);
         statuses.all(|(_, status)| status.purged_index > Some(missed_index))
     })
     .await;
@@ -173,7 +173,7 @@ async fn follower_fetches_events_after_snapshot_install_and_damage() {
     .await;
 
     cluster.stop_node(3).await;
-    let segments = cluster.segments(3);
+    let segments = cluster.segment_paths(3);
     corrupt_segment(&segments[0]);
     std::fs::remove_file(&segments[1]).unwrap();
     cluster.start_node(3).await;
@@ -190,7 +190,7 @@ async fn single_node_reports_damaged_events_as_missed() {
     let events = cluster.events().await;
     cluster.snapshot_all().await;
     cluster.stop_node(1).await;
-    corrupt_segment(&cluster.segments(1)[0]);
+    corrupt_segment(&cluster.segment_paths(1)[0]);
     cluster.start_node(1).await;
     let node = &cluster.nodes[&1];
     wait_until("the events are missed", async || {
@@ -206,7 +206,7 @@ async fn single_node_reports_damaged_events_as_missed() {
 }
 
 #[tokio::test(flavor = "local")]
-async fn snapshot_syncs_the_journal_first() {
+async fn snapshot_flushes_journal_to_disk() {
     let cluster = JournalCluster::start(1, |_| {}).await;
     put_products(&cluster.nodes[&1], 0..10).await;
     cluster.snapshot_all().await;
@@ -215,7 +215,7 @@ async fn snapshot_syncs_the_journal_first() {
 }
 
 #[tokio::test(flavor = "local")]
-async fn age_limit_waits_for_acknowledgement() {
+async fn age_limit_drops_only_acknowledged_events() {
     let mut cluster = JournalCluster::start(1, |cluster| cluster.retention.max_age = Duration::ZERO).await;
     cluster.submit(Command::Subscribe(SINK_CONSUMER.parse().unwrap())).await;
     put_products(&cluster.nodes[&1], 0..2_500).await;
@@ -272,7 +272,7 @@ async fn new_node_votes_only_once_it_has_every_event() {
     let blocker = cluster.journal_dir(4).parent().unwrap().to_owned();
     std::fs::write(&blocker, "").unwrap();
     let replacement = NodeReplacement { old: 3, new: 4, address: cluster.addresses[&4].clone() };
-    let copying_stage = ReplaceStage::Waiting("node 4 is copying the event journal".into());
+    let copying_stage = ReplicaChangeStage::Waiting("node 4 is copying the event journal".into());
     wait_until("the replacement waits for the journal", async || {
         let Ok(progress) = cluster.nodes[&1].replace_node(&replacement).await else { return false };
         assert!(!cluster.nodes[&1].members(SHARD).is_voter(4));

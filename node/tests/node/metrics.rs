@@ -14,7 +14,7 @@ fn replication_lags(node: &Node) -> BTreeMap<u64, u64> {
 }
 
 #[tokio::test(flavor = "local")]
-async fn stages_are_timed_on_the_node_that_runs_them() {
+async fn queue_commit_and_forward_times_are_recorded_on_the_node_doing_the_work() {
     let cluster = Cluster::start().await;
     let (leader, follower) = (&cluster.leader, &cluster.followers[0]);
     let queued_count = || shard_stats(leader).queue_us.count();
@@ -81,7 +81,7 @@ async fn forwarded_reads_skip_leadership_check() {
 }
 
 #[tokio::test(flavor = "local")]
-async fn large_reports_are_complete() {
+async fn replica_reports_include_all_products_of_a_large_shard() {
     // More products than fit in one RPC response.
     const PRODUCT_COUNT: usize = 50_000;
     let cluster = Cluster::start().await;

@@ -33,7 +33,7 @@ impl ReportWriter for ChannelReportWriter {
 
 struct SagaHarness {
     saga: SagaHandle,
-    tasks: Arc<PaymentTaskQueue>,
+    task_queue: Arc<PaymentTaskQueue>,
     provider: Arc<Provider>,
     reports: mpsc::Receiver<PaymentTaskReport>,
 }
@@ -47,15 +47,20 @@ impl SagaHarness {
             UnixMillis(u64::try_from(started_at.elapsed().as_millis()).expect("a short test"))
         });
         let policy = RetryPolicy { initial_backoff: DurationMillis(20), ..RetryPolicy::default() };
-        let tasks = Arc::<PaymentTaskQueue>::default();
+        let task_queue = Arc::<PaymentTaskQueue>::default();
         let report_writer = Arc::new(ChannelReportWriter(sender));
         let deps = SagaDeps {
-            task_queue: Arc::clone(&tasks),
+            task_queue: Arc::clone(&task_queue),
             provider: Arc::clone(&provider),
-            journal: report_writer,
+            report_writer,
             clock,
         };
-        SagaHarness { saga: SagaHandle::start(SagaCore::new(policy, 42), deps), tasks, provider, reports }
+        SagaHarness {
+            saga: SagaHandle::start(SagaCore::new(policy, 42), deps),
+            task_queue,
+            provider,
+            reports,
+        }
     }
 
     async fn next_result(&mut self) -> ProviderResult {
@@ -65,11 +70,11 @@ impl SagaHarness {
     }
 
     fn become_leader(&self, step: PaymentTaskStep) {
-        self.tasks.reset(SHARD, [saga_tasks(Some(step))].into_iter());
+        self.task_queue.reset(SHARD, [saga_tasks(Some(step))].into_iter());
     }
 
     fn set_step(&self, step: Option<PaymentTaskStep>) {
-        self.tasks.update(SHARD, vec![saga_tasks(step)]);
+        self.task_queue.update(SHARD, vec![saga_tasks(step)]);
     }
 
     async fn shutdown(&self) {
@@ -130,12 +135,12 @@ async fn payment_completes_despite_network_faults() {
         (&requests[0].body, requests[0].idempotency_key()),
         (&requests[1].body, requests[1].idempotency_key())
     );
-    wait_until(|| harness.saga.stats().reports >= 4).await;
+    wait_until(|| harness.saga.stats().recorded_report_count >= 4).await;
     harness.shutdown().await;
     let metrics = harness.provider.metrics();
     assert_eq!(
         (
-            harness.saga.stats().reports,
+            harness.saga.stats().recorded_report_count,
             metrics.calls_with_result("done"),
             metrics.calls_with_result("in_use")
         ),
@@ -151,8 +156,8 @@ async fn new_leader_term_restarts_task_with_same_key() {
     let mut harness = SagaHarness::new(&server);
     harness.become_leader(capture_step());
     wait_until(|| !server.requests().is_empty()).await;
-    harness.tasks.clear(SHARD);
-    wait_until(|| harness.saga.stats().tasks == 0).await;
+    harness.task_queue.clear(SHARD);
+    wait_until(|| harness.saga.stats().pending_task_count == 0).await;
     harness.become_leader(capture_step());
     assert_eq!(harness.next_result().await, ProviderResult::Captured);
     let requests = server.requests();
@@ -168,5 +173,5 @@ async fn shutdown_completes_while_provider_stalls() {
     wait_until(|| !server.requests().is_empty()).await;
     let result = tokio::time::timeout(Duration::from_secs(10), harness.shutdown()).await;
     result.expect("shutdown completes");
-    assert_eq!(harness.saga.stats().reports, 0);
+    assert_eq!(harness.saga.stats().recorded_report_count, 0);
 }

@@ -19,7 +19,7 @@ use node::{Env, Node};
 use tokio::time::Instant;
 
 use crate::cluster::{
-    Cluster, SHARD, TEST_TIMEOUT, TIMING, put_product_command, put_products, shard_stats, wait_until,
+    Cluster, RAFT_TIMING, SHARD, TEST_TIMEOUT, put_product_command, put_products, shard_stats, wait_until,
 };
 
 /// The time that buyers have to join before a queue opens or a draw closes.
@@ -49,7 +49,7 @@ impl BeaconRelay for TestRelay {
 /// Starts a cluster with three products. Node 1 decides only one buyer's draw entry per Raft command, which
 /// makes its draws slow enough for a test to interrupt.
 async fn start_cluster(relays: Vec<Arc<dyn BeaconRelay>>) -> Cluster {
-    let cluster = Cluster::start_with_env(TIMING, |node, _| Env {
+    let cluster = Cluster::start_with_env(RAFT_TIMING, |node, _| Env {
         beacon: Beacon { chain: test_beacon().chain(), relays: relays.clone() },
         draw_entries_per_command: if node == 1 { 1 } else { 64 },
         ..Env::real()

@@ -23,10 +23,10 @@ const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Environment variable that passes the data directory and the node addresses to [`run_older_node_process`].
 const OLDER_NODE_ENV: &str = "FLASHSALE_TEST_OLDER_NODE";
 
-type Addresses = BTreeMap<u64, String>;
+type NodeAddresses = BTreeMap<u64, String>;
 
 struct UpgradeCluster {
-    addresses: Addresses,
+    addresses: NodeAddresses,
     data_dir: TempDir,
     nodes: BTreeMap<u64, Node>,
     reservation_count: Cell<u64>,
@@ -35,7 +35,7 @@ struct UpgradeCluster {
 async fn start_node(
     node: u64,
     max_state_machine_version: u16,
-    addresses: &Addresses,
+    addresses: &NodeAddresses,
     data_dir: &Path,
 ) -> Result<Node, Error> {
     let listener = TcpListener::bind(&addresses[&node]).await.unwrap();
@@ -51,7 +51,7 @@ impl UpgradeCluster {
             listeners.push(TcpListener::bind("127.0.0.1:0").await.unwrap());
         }
         let address = |listener: TcpListener| listener.local_addr().unwrap().to_string();
-        let addresses: Addresses = (1..).zip(listeners.into_iter().map(address)).collect();
+        let addresses: NodeAddresses = (1..).zip(listeners.into_iter().map(address)).collect();
         let data_dir = tempfile::tempdir().unwrap();
         let mut nodes = BTreeMap::new();
         for node in 1..=3 {
@@ -208,7 +208,7 @@ async fn run_older_node(cluster: &UpgradeCluster) -> String {
 async fn run_older_node_process() {
     let Ok(value) = std::env::var(OLDER_NODE_ENV) else { return };
     let (data_dir, addresses) = value.split_once(' ').unwrap();
-    let addresses: Addresses = (1..).zip(addresses.split(' ').map(str::to_owned)).collect();
+    let addresses: NodeAddresses = (1..).zip(addresses.split(' ').map(str::to_owned)).collect();
     tracing_subscriber::fmt().init();
     let _node = start_node(2, 1, &addresses, Path::new(data_dir)).await.unwrap();
     wait_until("the node exits this process", async || false).await;

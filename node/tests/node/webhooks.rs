@@ -100,24 +100,25 @@ impl DeliveryReceiver {
     /// Asserts that the wanted events in the next delivery have the sequence numbers `expected`. That
     /// delivery blocks until the test sends its result on the returned [`DeliveryResultSender`].
     async fn expect_delivery(&mut self, expected: &[u64]) -> (ConsumerPosition, DeliveryResultSender) {
-        let (sequences, after, result_sender) = timeout(TEST_TIMEOUT, self.0.recv()).await.unwrap().unwrap();
+        let (sequences, start_position, result_sender) =
+            timeout(TEST_TIMEOUT, self.0.recv()).await.unwrap().unwrap();
         assert_eq!(sequences, expected);
-        (after, result_sender)
+        (start_position, result_sender)
     }
 
     async fn accept_delivery(&mut self, expected: &[u64]) -> ConsumerPosition {
-        let (after, result_sender) = self.expect_delivery(expected).await;
+        let (start_position, result_sender) = self.expect_delivery(expected).await;
         result_sender.send(Ok(())).unwrap();
-        after
+        start_position
     }
 }
 
-fn shop_consumer() -> Consumer {
+fn webhook_consumer() -> Consumer {
     Consumer { name: "shop".to_owned(), kind: ConsumerKind::Webhook, host: None }
 }
 
 async fn wait_for_cursor(node: &Node, shard: ShardId, cursor: u64) {
-    let read = |engine: &engine::Shard| engine.consumer_cursor(&shop_consumer().cursor_name());
+    let read = |engine: &engine::Shard| engine.consumer_cursor(&webhook_consumer().cursor_name());
     wait_until("the cursor is committed", async || node.inspect(shard, read).await == Some(Some(cursor)))
         .await;
 }
@@ -129,7 +130,7 @@ async fn with_delivery(
     test: impl AsyncFnOnce(&Cluster, DeliveryReceiver),
 ) {
     let cluster = Cluster::start().await;
-    let (consumer, (deliveries, received)) = (shop_consumer(), mpsc::channel(1));
+    let (consumer, (deliveries, received)) = (webhook_consumer(), mpsc::channel(1));
     let (configured_consumers, destination) =
         (BTreeSet::from([consumer.cursor_name()]), ScriptedDestination { wanted_interval, deliveries });
     let run = async {
@@ -157,9 +158,9 @@ async fn failed_batch_is_retried_unchanged_and_reported_by_every_node() {
         let (_, result_sender) = receiver.expect_delivery(&[1]).await;
         cluster.wait_until_all_applied().await;
         for node in cluster.nodes() {
-            let status = node.consumer_statuses(SHARD, &[shop_consumer()]).await.remove(0);
+            let status = node.consumer_statuses(SHARD, &[webhook_consumer()]).await.remove(0);
             assert_eq!(
-                (status.leader, status.cursor, status.lag_events, status.failures),
+                (status.leader, status.cursor, status.lag_events, status.consecutive_failures),
                 (Some(1), 0, 4, 1)
             );
             assert_eq!(status.error.as_deref(), Some("the table is missing"));
@@ -199,17 +200,17 @@ async fn new_leader_resumes_from_acknowledged_cursor() {
 }
 
 #[tokio::test(flavor = "local")]
-async fn replay_interrupts_a_delivery_and_only_replay_from_now_skips_events() {
+async fn replay_interrupts_delivery_and_skips_events_only_when_starting_from_now() {
     with_delivery(1, 3, async |cluster, mut receiver| {
-        let name = shop_consumer().cursor_name();
+        let name = webhook_consumer().cursor_name();
         let replay = |start| cluster.followers[0].replay(&name, start, Instant::now() + TEST_TIMEOUT);
         receiver.accept_delivery(&[1, 2]).await;
         let _unanswered = receiver.expect_delivery(&[3]).await;
         wait_for_cursor(&cluster.followers[0], SHARD, 2).await;
 
         assert_eq!(replay(ReplayStart::Time(engine::UnixMillis::NEVER)).await, Ok(1));
-        let (after, _unanswered) = receiver.expect_delivery(&[3]).await;
-        assert_eq!(after, ConsumerPosition { cursor: 2, replay_count: 1 });
+        let (start_position, _unanswered) = receiver.expect_delivery(&[3]).await;
+        assert_eq!(start_position, ConsumerPosition { cursor: 2, replay_count: 1 });
 
         assert_eq!(replay(ReplayStart::OldestRetained).await, Ok(3));
         let _unanswered = receiver.expect_delivery(&[1, 2]).await;
@@ -247,7 +248,7 @@ impl EventDestination for CursorOnlyDestination {
 #[tokio::test(flavor = "local")]
 async fn idle_shard_notices_that_the_destination_lost_events() {
     let cluster = Cluster::start().await;
-    let (consumer, destination) = (shop_consumer(), CursorOnlyDestination(AtomicU64::new(0)));
+    let (consumer, destination) = (webhook_consumer(), CursorOnlyDestination(AtomicU64::new(0)));
     let configured_consumers = BTreeSet::from([consumer.cursor_name()]);
     let test = async {
         wait_for_cursor(&cluster.leader, SHARD, 0).await;

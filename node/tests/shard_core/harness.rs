@@ -29,7 +29,7 @@ pub(crate) struct ShardHarness {
     pub(crate) clock_reading: ClockReading,
     pub(crate) leader_term: LeaderTerm,
     pub(crate) proposed_batches: Vec<(u64, Batch)>,
-    pub(crate) pending_checks: Vec<u64>,
+    pub(crate) pending_leadership_checks: Vec<u64>,
     /// One entry for each time that the core asked the leader for its clock reading.
     pub(crate) time_polls: Vec<LeaderTerm>,
     /// The core's requests for more stock from other shards, each with its request number.
@@ -56,7 +56,7 @@ impl ShardHarness {
             clock_reading: ClockReading { boot_ms: 1_000, wall_ms: START_TIME.0, boot_us: 1_000_000 },
             leader_term: LeaderTerm { term: 1, node: 1 },
             proposed_batches: Vec::new(),
-            pending_checks: Vec::new(),
+            pending_leadership_checks: Vec::new(),
             time_polls: Vec::new(),
             unit_requests: Vec::new(),
             replies: BTreeMap::new(),
@@ -71,12 +71,12 @@ impl ShardHarness {
     /// Returns a follower that has an empty log and supports no newer state machine version than the given
     /// one.
     pub(crate) fn with_max_state_machine_version(max_state_machine_version: u16) -> ShardHarness {
-        let randomness = RandomSeeds { secret: SECRET, first_batch_nonce: 100 };
+        let seeds = RandomSeeds { secret: SECRET, first_batch_nonce: 100 };
         ShardHarness {
             core: ShardCore::new(
                 Shard::new(ShardId(0)).with_max_state_machine_version(max_state_machine_version),
                 None,
-                randomness,
+                seeds,
             ),
             ..ShardHarness::new()
         }
@@ -113,11 +113,11 @@ impl ShardHarness {
         for action in actions {
             match action {
                 ShardAction::Propose { nonce, payload, .. } => {
-                    let numbered = log_entry::decode(&payload.bytes).expect("the proposed entry decodes");
-                    assert_eq!(numbered.nonce, nonce);
-                    self.proposed_batches.push((nonce, numbered.batch));
+                    let decoded = log_entry::decode(&payload.bytes).expect("the proposed entry decodes");
+                    assert_eq!(decoded.nonce, nonce);
+                    self.proposed_batches.push((nonce, decoded.batch));
                 }
-                ShardAction::CheckLeadership { round, .. } => self.pending_checks.push(round),
+                ShardAction::CheckLeadership { round, .. } => self.pending_leadership_checks.push(round),
                 ShardAction::PollLeaderTime(leader_term) => self.time_polls.push(leader_term),
                 ShardAction::Reply(name, reply) => {
                     assert!(self.replies.insert(name, reply).is_none(), "{name} received two replies");
@@ -140,7 +140,7 @@ impl ShardHarness {
     pub(crate) fn become_leader(&mut self) {
         self.handle_message(ShardMessage::LeaderChanged(Some(self.leader_term)));
         self.handle_message(ShardMessage::LocalLeaderChanged(Some(self.leader_term)));
-        self.commit_blank();
+        self.commit_blank_entry();
         let now = UnixMillis(self.clock_reading.wall_ms);
         self.handle_message(ShardMessage::NodeTimes(vec![NodeTime { estimate: None, wall: now }]));
         self.flush();
@@ -153,7 +153,7 @@ impl ShardHarness {
         self.record_actions(actions);
     }
 
-    pub(crate) fn commit_blank(&mut self) {
+    pub(crate) fn commit_blank_entry(&mut self) {
         let log_id = self.next_log_id();
         self.handle_message(ShardMessage::Committed(vec![CommittedEntry { log_id, batch: None }]));
     }
@@ -163,7 +163,7 @@ impl ShardHarness {
         LogId::new(LeaderId::from(self.leader_term), self.log_index)
     }
 
-    pub(crate) fn commit_oldest(&mut self) {
+    pub(crate) fn commit_oldest_proposal(&mut self) {
         let (nonce, batch) = self.proposed_batches.remove(0);
         let log_id = self.next_log_id();
         self.handle_message(ShardMessage::Committed(vec![CommittedEntry {
@@ -173,7 +173,7 @@ impl ShardHarness {
         self.flush();
     }
 
-    /// Like [`ShardHarness::commit_oldest`], but discards the replies.
+    /// Like [`ShardHarness::commit_oldest_proposal`], but discards the replies.
     pub(crate) fn commit_without_replies(&mut self) {
         let (nonce, batch) = self.proposed_batches.remove(0);
         let log_id = self.next_log_id();
@@ -187,7 +187,7 @@ impl ShardHarness {
 
     pub(crate) fn commit_all(&mut self) {
         while !self.proposed_batches.is_empty() {
-            self.commit_oldest();
+            self.commit_oldest_proposal();
         }
     }
 
@@ -200,7 +200,7 @@ impl ShardHarness {
 
     /// Completes the oldest leadership check.
     pub(crate) fn finish_leadership_check(&mut self, is_leader: bool) {
-        let round = self.pending_checks.remove(0);
+        let round = self.pending_leadership_checks.remove(0);
         self.handle_message(ShardMessage::LeadershipCheckFinished {
             round,
             leader_term: self.leader_term,
@@ -222,7 +222,7 @@ impl ShardHarness {
 
     pub(crate) fn poll_expiry(&mut self) -> Option<ExpiryDecision> {
         let now = self.core.leader_info()?.clock.now(self.clock_reading);
-        Some(self.expiry.poll(self.clock_reading, now, self.core.deadlines()?))
+        Some(self.expiry.poll(self.clock_reading, now, self.core.timer_deadlines()?))
     }
 
     pub(crate) fn now(&self) -> UnixMillis {

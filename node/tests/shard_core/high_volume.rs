@@ -35,7 +35,7 @@ fn every_request_in_large_batch_gets_one_reply() {
 }
 
 #[test]
-fn key_limit_refusal_precedes_sold_out_and_is_not_proposed() {
+fn buyer_with_too_many_keys_gets_that_refusal_instead_of_sold_out() {
     let mut shard = ShardHarness::leader_with_stock(1);
     for number in 0..limits::IDEMPOTENCY_KEYS_PER_BUYER / 2 {
         let reservation = shard.reserve_and_commit("ann", "ann", &format!("hold-{number}"));
@@ -60,7 +60,7 @@ fn key_limit_refusal_precedes_sold_out_and_is_not_proposed() {
 }
 
 #[test]
-fn payment_is_admitted_while_attempts_fill_the_parking_queue() {
+fn payment_is_admitted_while_the_reservation_wait_queue_is_full() {
     let mut shard = ShardHarness::new();
     shard.become_leader();
     shard.commit_all();

@@ -93,14 +93,14 @@ fn answer_unit_request(shard: &mut ShardHarness, stock_bound: Option<StockBound>
         stock_bound,
     });
     shard.flush();
-    while !shard.pending_checks.is_empty() {
+    while !shard.pending_leadership_checks.is_empty() {
         shard.finish_leadership_check(true);
     }
     demand
 }
 
 #[test]
-fn short_lane_requests_units_once_and_serves_in_arrival_order() {
+fn lane_short_of_stock_requests_units_once_and_serves_in_arrival_order() {
     let mut shard = lane_leader_with_stock(1);
     for (name, quantity) in [("ann", 2), ("bob", 1), ("cyd", 1)] {
         reserve(&mut shard, name, quantity);
@@ -108,7 +108,7 @@ fn short_lane_requests_units_once_and_serves_in_arrival_order() {
     shard.flush();
     shard.flush();
     assert!(
-        shard.proposed_batches.is_empty() && shard.pending_checks.is_empty(),
+        shard.proposed_batches.is_empty() && shard.pending_leadership_checks.is_empty(),
         "bob does not overtake ann"
     );
     assert_eq!(shard.unit_requests.len(), 1);
@@ -160,7 +160,7 @@ fn stock_bound_refuses_only_larger_requests_that_predate_the_unit_request() {
 }
 
 #[test]
-fn expired_request_unblocks_the_next_and_its_answer_is_ignored() {
+fn expired_reservation_request_unblocks_the_next_and_its_stock_bound_is_ignored() {
     let mut shard = lane_leader_with_stock(1);
     let op = shard.reserve_op(&buyer_in_lane_0("ann"), "key", 2);
     let request = LeaderRequest { not_after: UnixMillis(START_TIME.0 + 100), ..shard.build_request(op) };
@@ -180,13 +180,13 @@ fn expired_request_unblocks_the_next_and_its_answer_is_ignored() {
 }
 
 #[test]
-fn request_without_units_or_proof_ends_halfway_to_its_deadline() {
+fn request_waiting_for_units_is_rejected_halfway_to_its_deadline() {
     let mut shard = lane_leader_with_stock(0);
     reserve(&mut shard, "ann", 1);
     shard.flush();
     shard.advance_ms(2_400);
     reserve(&mut shard, "bob", 1);
-    assert!(shard.pending_checks.is_empty());
+    assert!(shard.pending_leadership_checks.is_empty());
     shard.advance_ms(200);
     shard.finish_leadership_check(true);
     assert!(is_not_executed(shard.replies.get("ann"), NotExecutedReason::Superseded));
@@ -207,7 +207,7 @@ fn units_being_sent_are_not_promised_to_a_request() {
 }
 
 #[test]
-fn shortage_found_when_applying_parks_attempts_and_edits() {
+fn reservations_and_edits_wait_for_units_if_stock_runs_out_on_apply() {
     let mut shard = lane_leader_with_stock(3);
     let edit = |reservation| {
         let edit = EditReservation { reservation, quantity: Some(2), ..EditReservation::default() };
@@ -259,7 +259,7 @@ fn purchase_needs_a_payment_slot_once_its_units_arrive() {
 }
 
 #[test]
-fn attempt_that_was_refused_before_the_product_existed_is_not_sent_to_its_home_lane() {
+fn request_refused_before_the_product_existed_is_not_redirected_to_its_home_lane() {
     let mut shard = ShardHarness::new();
     shard.become_leader();
     shard.commit_all();
@@ -272,7 +272,7 @@ fn attempt_that_was_refused_before_the_product_existed_is_not_sent_to_its_home_l
         let request = LeaderRequest { sent_at, ..shard.build_request(op) };
         shard.send(request, "attempt");
         shard.flush();
-        while !shard.pending_checks.is_empty() {
+        while !shard.pending_leadership_checks.is_empty() {
             shard.finish_leadership_check(true);
         }
         shard.replies.remove("attempt")

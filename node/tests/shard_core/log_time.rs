@@ -9,19 +9,19 @@ use node::shard::request::LeaderReply;
 use crate::harness::ShardHarness;
 
 #[test]
-fn ticks_are_proposed_only_while_deadlines_are_pending() {
+fn empty_batches_are_proposed_only_while_deadlines_are_pending() {
     let mut shard = ShardHarness::leader_with_stock(1);
     shard.advance_ms(10_000);
     assert!(shard.proposed_batches.is_empty(), "no tick without a pending deadline");
     shard.reserve("a", "ann", "1");
     shard.flush();
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     shard.advance_ms(900);
     assert!(shard.proposed_batches.is_empty());
     shard.advance_ms(100);
     assert_eq!(shard.proposed_batches.len(), 1);
     assert!(shard.proposed_batches[0].1.proposals.is_empty());
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     shard.advance_ms(59_000);
     shard.commit_all();
     assert_eq!(shard.available_units(), 1, "the hold has expired");
@@ -34,14 +34,14 @@ fn log_time_continues_across_failover_despite_wrong_wall_clock() {
     let mut shard = ShardHarness::leader_with_stock(1);
     shard.reserve("a", "ann", "1");
     shard.flush();
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     let before = shard.now();
     shard.handle_message(ShardMessage::LocalLeaderChanged(None));
     shard.clock_reading.wall_ms += 86_400_000;
     shard.advance_ms(500);
     shard.leader_term.term += 1;
     shard.handle_message(ShardMessage::LocalLeaderChanged(Some(shard.leader_term)));
-    shard.commit_blank();
+    shard.commit_blank_entry();
     let own_estimate = shard.now();
     assert_eq!(own_estimate, before.after(DurationMillis(500)));
     let term = shard.leader_term.term - 1;
@@ -67,7 +67,7 @@ fn old_log_entries_do_not_set_time_after_restart() {
     let mut shard = ShardHarness::new();
     shard.clock_reading.wall_ms += 3_600_000;
     shard.proposed_batches.push(old_proposal);
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     assert_eq!(shard.now().0, shard.clock_reading.wall_ms, "the wall clock is used");
     shard.leader_term.term += 1;
     shard.become_leader();
@@ -79,7 +79,7 @@ fn old_log_entries_do_not_set_time_after_restart() {
 }
 
 #[test]
-fn clock_is_anchored_after_newest_entry_is_applied() {
+fn new_leader_sets_its_clock_after_applying_the_newest_entry() {
     let mut old_leader = ShardHarness::leader_with_stock(1);
     old_leader.reserve("a", "ann", "1");
     old_leader.flush();
@@ -96,9 +96,9 @@ fn clock_is_anchored_after_newest_entry_is_applied() {
     shard.clock_reading.boot_ms += 40;
     let new_term = std::mem::replace(&mut shard.leader_term, old_term);
     shard.proposed_batches.push(old_proposal);
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     shard.leader_term = new_term;
-    shard.commit_blank();
+    shard.commit_blank_entry();
     assert_eq!(shard.now(), correct_time.after(DurationMillis(40)));
 }
 
@@ -142,7 +142,7 @@ fn batch_timestamp_does_not_set_follower_time() {
     shard.handle_message(ShardMessage::LeaderChanged(Some(shard.leader_term)));
     shard.advance_ms(6_000);
     shard.proposed_batches.push(batch);
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     assert_eq!(
         shard.now().0,
         shard.clock_reading.wall_ms,
@@ -193,7 +193,7 @@ fn mass_expiry_spans_several_batches_and_delays_commands() {
     while !shard.replies.contains_key("late") {
         let (_, batch) = &shard.proposed_batches[0];
         empty_batch_count += usize::from(batch.proposals.is_empty());
-        shard.commit_oldest();
+        shard.commit_oldest_proposal();
         assert!(empty_batch_count < 100);
     }
     assert!(empty_batch_count >= 3, "{empty_batch_count} slices");
@@ -219,7 +219,7 @@ fn leader_needs_fast_ticks_while_work_is_pending() {
     shard.flush();
     assert!(needs_fast_ticks(&shard), "a proposal is in flight");
     shard.reserve("b", "bob", "1");
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     assert!(needs_fast_ticks(&shard), "a refusal awaits the leadership check");
     shard.finish_leadership_check(true);
     assert!(!needs_fast_ticks(&shard), "the hold expires in a minute");

@@ -43,7 +43,7 @@ fn leader_is_not_ready_before_first_entry_of_term() {
     shard.query_product("early");
     assert!(is_not_executed(shard.replies.get("early"), NotExecutedReason::NotLeader));
     assert!(shard.core.leader_info().is_none());
-    shard.commit_blank();
+    shard.commit_blank_entry();
     shard.flush();
     shard.commit_all();
     assert_eq!(shard.core.leader_info().map(|info| info.leader_term), Some(shard.leader_term));
@@ -56,7 +56,7 @@ fn first_leader_initializes_shard_once() {
     assert_eq!(shard.proposed_batches.len(), 1);
     shard.flush();
     assert_eq!(shard.proposed_batches.len(), 1, "only one initialization is proposed");
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     assert_eq!(shard.core.engine().secret(), Some(&[7; 16]));
     assert!(shard.proposed_batches.is_empty());
 }
@@ -72,7 +72,7 @@ fn requests_are_batched_and_answered_on_apply() {
         [2]
     );
     assert!(shard.replies.is_empty());
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     assert!(is_done(shard.replies.get("a"), false) && is_done(shard.replies.get("b"), false));
     assert_eq!(shard.available_units(), 8);
 }
@@ -95,20 +95,20 @@ fn unknown_reservation_is_refused_without_log_entry() {
     let reservation = reserve.reservation;
     shard.submit("b", op);
     shard.flush();
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     shard.submit("c", cancel(reservation));
     shard.flush();
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     assert!(is_done(shard.replies.get("c"), false) && shard.available_units() == 1);
 }
 
 #[test]
-fn request_older_than_term_is_replayed_or_refused_but_not_executed() {
+fn request_sent_before_leader_term_is_never_newly_executed() {
     let mut shard = ShardHarness::leader_with_stock(2);
     let stored = shard.reserve_op("ann", "1", 1);
     shard.submit("a", stored.clone());
     shard.flush();
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     let earlier = UnixMillis(harness::START_TIME.0 - 1);
     for (name, op) in [("b", stored), ("c", shard.reserve_op("bob", "1", 1))] {
         let request = LeaderRequest { sent_at: earlier, ..shard.build_request(op) };
@@ -128,7 +128,7 @@ fn request_older_than_term_is_replayed_or_refused_but_not_executed() {
     assert!(shard.proposed_batches.is_empty() && shard.available_units() == 1);
     shard.reserve("d", "dan", "1");
     shard.flush();
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     let late = shard.reserve_op("eve", "1", 1);
     let request = LeaderRequest { sent_at: earlier, ..shard.build_request(late) };
     shard.send(request, "e");
@@ -141,17 +141,17 @@ fn request_older_than_term_is_replayed_or_refused_but_not_executed() {
 }
 
 #[test]
-fn refusal_waits_for_check_started_after_it() {
+fn refusal_waits_for_leadership_check_started_after_it() {
     let mut shard = ShardHarness::leader_with_stock(1);
     shard.reserve("a", "ann", "1");
     shard.flush();
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     shard.reserve("b", "bob", "1");
     shard.flush();
-    assert_eq!(shard.pending_checks.len(), 1);
+    assert_eq!(shard.pending_leadership_checks.len(), 1);
     shard.reserve("c", "cid", "1");
     shard.flush();
-    assert_eq!(shard.pending_checks.len(), 1, "only one check runs at a time");
+    assert_eq!(shard.pending_leadership_checks.len(), 1, "only one check runs at a time");
     shard.finish_leadership_check(true);
     assert!(is_sold_out(shard.replies.get("b")));
     assert!(!shard.replies.contains_key("c"), "the refusal was decided after the check started");
@@ -161,7 +161,7 @@ fn refusal_waits_for_check_started_after_it() {
 }
 
 #[test]
-fn confirmed_request_skips_leadership_check() {
+fn request_with_confirmed_leadership_skips_leadership_check() {
     let mut shard = ShardHarness::leader_with_stock(0);
     let op = shard.reserve_op("ann", "1", 1);
     let requests = vec![(shard.build_request(op), "a")];
@@ -179,7 +179,7 @@ fn confirmed_request_skips_leadership_check() {
 }
 
 #[test]
-fn replies_wait_for_next_check_after_failure() {
+fn replies_wait_for_next_leadership_check_if_one_fails() {
     let mut shard = ShardHarness::leader_with_stock(0);
     shard.reserve("a", "ann", "1");
     shard.flush();
@@ -203,21 +203,21 @@ fn parked_attempts_keep_arrival_order() {
     assert!(is_not_executed(shard.replies.get("a"), NotExecutedReason::NotLeader));
     assert!(shard.proposed_batches.is_empty(), "the term may have ended, so proposals pause");
     shard.advance_ms(10);
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     shard.finish_leadership_check(true);
     assert!(is_done(shard.replies.get("b"), false));
     assert!(is_sold_out(shard.replies.get("c")));
 }
 
 #[test]
-fn parked_attempt_is_refused_when_proposal_commits() {
+fn parked_attempt_is_refused_when_competing_request_commits() {
     let mut shard = ShardHarness::leader_with_stock(1);
     shard.reserve("a", "ann", "1");
     shard.flush();
     shard.reserve("b", "bob", "1");
     shard.flush();
-    assert!(shard.pending_checks.is_empty() && shard.proposed_batches.len() == 1);
-    shard.commit_oldest();
+    assert!(shard.pending_leadership_checks.is_empty() && shard.proposed_batches.len() == 1);
+    shard.commit_oldest_proposal();
     shard.finish_leadership_check(true);
     assert!(is_done(shard.replies.get("a"), false));
     assert!(is_sold_out(shard.replies.get("b")));
@@ -231,7 +231,7 @@ fn buyer_limit_counts_inflight_proposals() {
     }
     shard.flush();
     assert_eq!(shard.proposed_batches[0].1.proposals.len(), 2, "the limit per buyer is two");
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     shard.finish_leadership_check(true);
     assert!(matches!(
         shard.replies.get("c"),
@@ -248,7 +248,7 @@ fn duplicate_key_shares_result_unless_request_differs() {
     shard.submit("other", different);
     shard.flush();
     assert_eq!(shard.proposed_batches[0].1.proposals.len(), 1);
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     shard.finish_leadership_check(true);
     assert!(is_done(shard.replies.get("a"), false) && is_done(shard.replies.get("duplicate"), true));
     assert_eq!(shard.replies.get("other"), Some(&LeaderReply::Refused(Refusal::KeyReused)));
@@ -258,7 +258,7 @@ fn duplicate_key_shares_result_unless_request_differs() {
 }
 
 #[test]
-fn waiters_per_key_are_limited() {
+fn requests_waiting_on_one_idempotency_key_are_limited() {
     let mut shard = ShardHarness::leader_with_stock(10);
     let names = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l", "m", "n", "o", "p"];
     for name in names {
@@ -267,7 +267,7 @@ fn waiters_per_key_are_limited() {
     shard.reserve("one too many", "ann", "1");
     assert!(is_not_executed(shard.replies.get("one too many"), NotExecutedReason::Overloaded));
     shard.flush();
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     assert!(names.iter().all(|name| is_done(shard.replies.get(name), *name != "a")));
     assert_eq!(shard.available_units(), 9);
     shard.reserve("later", "ann", "1");
@@ -275,7 +275,7 @@ fn waiters_per_key_are_limited() {
 }
 
 #[test]
-fn losing_leadership_resolves_all_waiters() {
+fn losing_leadership_answers_all_waiting_requests() {
     let mut shard = ShardHarness::leader_with_stock(1);
     shard.reserve("inflight", "ann", "1");
     shard.flush();
@@ -293,7 +293,7 @@ fn losing_leadership_resolves_all_waiters() {
 }
 
 #[test]
-fn proposal_from_earlier_term_resolves_no_waiter() {
+fn proposal_from_earlier_term_answers_no_current_request() {
     let mut shard = ShardHarness::leader_with_stock(5);
     shard.reserve("a", "ann", "1");
     shard.flush();
@@ -305,9 +305,9 @@ fn proposal_from_earlier_term_resolves_no_waiter() {
     shard.flush();
     assert_ne!(shard.proposed_batches[0].0, nonce, "nonces are not reused");
     shard.proposed_batches.insert(0, (nonce, batch));
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     assert!(!shard.replies.contains_key("b"));
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     assert!(is_done(shard.replies.get("b"), false));
 }
 
@@ -322,13 +322,13 @@ fn request_for_another_term_is_not_executed() {
 }
 
 #[test]
-fn refusal_fences_earlier_sends_of_its_key() {
+fn refusal_fences_earlier_requests_with_same_key() {
     let mut shard = ShardHarness::leader_with_stock(1);
     let first = shard.reserve_op("bob", "1", 1);
     let first = shard.build_request(first);
     shard.reserve("a", "ann", "1");
     shard.flush();
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     shard.advance_ms(10);
     shard.reserve("second", "bob", "1");
     shard.flush();
@@ -353,7 +353,7 @@ fn refusal_fences_earlier_sends_of_its_key() {
 }
 
 #[test]
-fn deadline_resolves_all_waiters() {
+fn waiting_requests_are_answered_at_their_deadline() {
     let mut shard = ShardHarness::leader_with_stock(1);
     shard.reserve("inflight", "ann", "1");
     shard.flush();
@@ -387,24 +387,24 @@ fn leader_term_survives_snapshot_install() {
     let engine = loader.finish().expect("the snapshot loads");
     shard.install_snapshot(engine);
     assert_eq!(shard.replies.get("inflight"), Some(&LeaderReply::Unknown));
-    shard.commit_blank();
+    shard.commit_blank_entry();
     let wall = UnixMillis(shard.clock_reading.wall_ms);
     shard.handle_message(ShardMessage::NodeTimes(vec![NodeTime { estimate: None, wall }]));
     assert_eq!(shard.core.leader_info().map(|info| info.leader_term), Some(shard.leader_term));
 }
 
 #[test]
-fn check_from_earlier_term_confirms_nothing() {
+fn leadership_check_from_earlier_term_is_ignored() {
     let mut shard = ShardHarness::leader_with_stock(0);
     shard.reserve("a", "ann", "1");
     shard.flush();
-    let (round, leader_term) = (shard.pending_checks.remove(0), shard.leader_term);
+    let (round, leader_term) = (shard.pending_leadership_checks.remove(0), shard.leader_term);
     shard.handle_message(ShardMessage::LocalLeaderChanged(None));
     shard.leader_term.term += 1;
     shard.become_leader();
     shard.reserve("b", "bob", "1");
     shard.flush();
-    assert_eq!(shard.pending_checks, [round], "round numbers restart in each term");
+    assert_eq!(shard.pending_leadership_checks, [round], "round numbers restart in each term");
     shard.handle_message(ShardMessage::LeadershipCheckFinished { round, leader_term, is_leader: true });
     assert!(!shard.replies.contains_key("b"));
     shard.finish_leadership_check(true);

@@ -17,12 +17,12 @@ use crate::{is_done, is_not_executed};
 #[derive(Default)]
 pub(crate) struct FakePaymentAdmission {
     pub(crate) is_closed: AtomicBool,
-    slots: AtomicI64,
+    held_slot_count: AtomicI64,
 }
 
 impl FakePaymentAdmission {
     pub(crate) fn slots_held(&self) -> i64 {
-        self.slots.load(Ordering::Relaxed)
+        self.held_slot_count.load(Ordering::Relaxed)
     }
 }
 
@@ -31,13 +31,13 @@ impl PaymentAdmission for FakePaymentAdmission {
         let expected_timeout = DurationMillis(60_000 + PROVIDER_PAYMENT_GRACE.0);
         assert_eq!((&**account, timeout), ("main", expected_timeout));
         let is_admitted = !self.is_closed.load(Ordering::Relaxed);
-        self.slots.fetch_add(i64::from(is_admitted), Ordering::Relaxed);
+        self.held_slot_count.fetch_add(i64::from(is_admitted), Ordering::Relaxed);
         is_admitted
     }
 
     fn release(&self, account: &AccountName) {
         assert_eq!(&**account, "main");
-        self.slots.fetch_sub(1, Ordering::Relaxed);
+        self.held_slot_count.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -50,7 +50,7 @@ fn leader_with_admission(admission: &Arc<FakePaymentAdmission>, stock: u64) -> S
 }
 
 #[test]
-fn inflight_purchase_claims_stock() {
+fn inflight_purchase_keeps_its_unit_from_other_buyers() {
     let mut shard = leader_with_admission(&Arc::default(), 1);
     shard.purchase("a", "shoe", "ann", "1");
     shard.flush();
@@ -58,7 +58,7 @@ fn inflight_purchase_claims_stock() {
     shard.purchase("c", "shoe", "cyd", "1");
     shard.flush();
     assert_eq!(shard.proposed_batches.len(), 1, "the unit is claimed, so the other requests are parked");
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     shard.finish_leadership_check(true);
     assert!(is_done(shard.replies.get("a"), false));
     assert!(crate::is_sold_out(shard.replies.get("b")) && crate::is_sold_out(shard.replies.get("c")));
@@ -66,12 +66,12 @@ fn inflight_purchase_claims_stock() {
 }
 
 #[test]
-fn closed_admission_sheds_purchases_but_not_replays_or_holds() {
+fn closed_admission_rejects_new_purchases_but_not_retries_or_reservations() {
     let admission = Arc::<FakePaymentAdmission>::default();
     let mut shard = leader_with_admission(&admission, 5);
     shard.purchase("a", "shoe", "ann", "1");
     shard.flush();
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     admission.is_closed.store(true, Ordering::Relaxed);
     shard.purchase("b", "shoe", "bob", "1");
     assert!(is_not_executed(shard.replies.get("b"), NotExecutedReason::Overloaded));
@@ -79,17 +79,17 @@ fn closed_admission_sheds_purchases_but_not_replays_or_holds() {
     assert!(is_done(shard.replies.get("again"), true));
     shard.reserve("c", "cyd", "1");
     shard.flush();
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     assert!(is_done(shard.replies.get("c"), false), "a hold needs no payment slot");
 }
 
 #[test]
-fn refusal_precedes_payment_admission() {
+fn sold_out_is_reported_even_when_payment_admission_is_closed() {
     let admission = Arc::<FakePaymentAdmission>::default();
     let mut shard = leader_with_admission(&admission, 1);
     shard.reserve("a", "ann", "1");
     shard.flush();
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     admission.is_closed.store(true, Ordering::Relaxed);
     shard.purchase("b", "shoe", "bob", "1");
     shard.flush();
@@ -106,7 +106,7 @@ fn refused_purchase_releases_its_slot() {
     }
     shard.flush();
     assert_eq!(admission.slots_held(), 3, "two purchases are parked behind the one in flight");
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     shard.finish_leadership_check(true);
     assert!(is_done(shard.replies.get("a"), false) && crate::is_sold_out(shard.replies.get("c")));
     assert_eq!(admission.slots_held(), 1, "only the successful purchase keeps its slot");
@@ -121,7 +121,7 @@ fn competing_payments_for_one_hold_keep_one_slot() {
     shard.pay("b", reservation, "ann", "2");
     shard.flush();
     assert_eq!(admission.slots_held(), 2, "either payment could still succeed");
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     assert!(is_done(shard.replies.get("a"), false));
     assert!(matches!(shard.replies.get("b"), Some(LeaderReply::Refused(_))), "{:?}", shard.replies.get("b"));
     assert_eq!(admission.slots_held(), 1);
@@ -132,12 +132,12 @@ fn competing_payments_for_one_hold_keep_one_slot() {
         "a payment that is certain to be refused neither takes nor releases a slot"
     );
     shard.flush();
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     assert_eq!(admission.slots_held(), 1);
 }
 
 #[test]
-fn lost_proposal_releases_slot_only_if_certain() {
+fn proposal_releases_its_slot_only_if_certainly_lost() {
     for (is_certainly_lost, expected) in [(true, 0), (false, 1)] {
         let admission = Arc::<FakePaymentAdmission>::default();
         let mut shard = leader_with_admission(&admission, 5);

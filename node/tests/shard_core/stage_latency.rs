@@ -24,7 +24,7 @@ fn queue_and_commit_stages_are_timed() {
     assert_eq!(shard.stage_samples, [(RequestStage::Queue, 0, 1)], "a read is decided immediately");
     shard.stage_samples.clear();
     shard.clock_reading.boot_us += 4_000;
-    shard.commit_oldest();
+    shard.commit_oldest_proposal();
     assert_eq!(
         shard.stage_samples,
         [(RequestStage::Commit, 4_000, 2), (RequestStage::Queue, 4_350, 1)],

@@ -39,7 +39,7 @@ pub(crate) struct DisputeGrounds<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TestCard {
     /// The card's payment method id, such as `pm_card_visa`. Every merchant account can use it.
-    pub(crate) name: &'static str,
+    pub(crate) payment_method_id: &'static str,
     pub(crate) number: &'static str,
     pub(crate) brand: &'static str,
     pub(crate) behavior: CardBehavior,
@@ -47,8 +47,8 @@ pub(crate) struct TestCard {
 
 impl TestCard {
     /// Looks up a card by a name such as `pm_card_visa`.
-    pub(crate) fn by_name(name: &str) -> Option<&'static TestCard> {
-        CARDS.iter().find(|card| card.name == name)
+    pub(crate) fn by_payment_method_id(name: &str) -> Option<&'static TestCard> {
+        CARDS.iter().find(|card| card.payment_method_id == name)
     }
 
     /// Looks up a card by number, ignoring whitespace and dashes.
@@ -141,12 +141,12 @@ const NOT_RECEIVED_CHARGEBACK: DisputeGrounds<'static> =
     DisputeGrounds { reason: "product_not_received", is_inquiry: false };
 
 const fn card(
-    name: &'static str,
+    payment_method_id: &'static str,
     number: &'static str,
     brand: &'static str,
     behavior: CardBehavior,
 ) -> TestCard {
-    TestCard { name, number, brand, behavior }
+    TestCard { payment_method_id, number, brand, behavior }
 }
 
 #[rustfmt::skip]
@@ -195,13 +195,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cards_resolve_by_name_and_number_and_pass_luhn() {
+    fn cards_are_found_by_id_and_number_and_have_valid_checksums() {
         for card in CARDS {
-            assert_eq!(TestCard::by_name(card.name), Some(card));
+            assert_eq!(TestCard::by_payment_method_id(card.payment_method_id), Some(card));
             assert!(
                 TestCard::by_number(card.number).is_some_and(|found| found.behavior == card.behavior),
                 "{}",
-                card.name
+                card.payment_method_id
             );
             let sum: u32 = (card.number.bytes().rev().enumerate())
                 .map(|(position, digit)| {
@@ -214,12 +214,12 @@ mod tests {
     }
 
     #[test]
-    fn every_card_decline_is_scriptable() {
+    fn every_card_decline_is_found_by_its_decline_code() {
         for card in CARDS {
             if let CardBehavior::Declines(decline) | CardBehavior::DeclinesAfterAuthentication(decline) =
                 card.behavior
             {
-                assert_eq!(find_decline(decline.decline_code), Some(decline), "{}", card.name);
+                assert_eq!(find_decline(decline.decline_code), Some(decline), "{}", card.payment_method_id);
             }
         }
     }

@@ -7,11 +7,11 @@ use std::path::PathBuf;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("invalid simulator options: {0}")]
-    Options(String),
+    InvalidOptions(String),
     #[error("cannot listen on {address}: {source}")]
     Listen { address: SocketAddr, source: io::Error },
     #[error("cannot load PEM CA certificates from {path}: {reason}", path = .path.display())]
-    Ca { path: PathBuf, reason: String },
+    LoadCaCertificates { path: PathBuf, reason: String },
     /// The ledger file, which records the simulated payments, could not be opened.
     #[error(transparent)]
     Ledger(#[from] crate::ledger::LedgerError),

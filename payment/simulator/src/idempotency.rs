@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn reused_key_conflicts_replays_or_mismatches() {
+    fn reused_key_replays_only_a_finished_identical_request() {
         let mut keys = IdempotencyKeys::default();
         assert!(matches!(keys.acquire("k", "/v1/refunds", "d", 0), Ok(None)));
         let duplicate = keys.acquire("k", "/v1/refunds", "d", 0).expect_err("key is in flight");

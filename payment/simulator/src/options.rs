@@ -74,7 +74,7 @@ impl Options {
 
     /// Fails if there is no account, or if an account id or key is empty or not unique.
     pub(crate) fn validate(&self) -> Result<(), Error> {
-        let invalid = |reason: String| Err(Error::Options(reason));
+        let invalid = |reason: String| Err(Error::InvalidOptions(reason));
         if self.accounts.is_empty() {
             return invalid("at least one account is required".into());
         }

@@ -90,12 +90,12 @@ impl SimulatedProvider {
     pub(crate) fn transact<R>(
         &self,
         state: &mut ProviderState,
-        account: usize,
+        account_index: usize,
         context: &TransactionContext,
         apply: impl FnOnce(&mut Transaction<'_>) -> R,
     ) -> R {
         let ProviderState { stores, counters, faults, .. } = state;
-        let store = stores.get_mut(account).expect("every account has a store");
+        let store = stores.get_mut(account_index).expect("every account has a store");
         let mut txn = Transaction::new(store, counters, faults, context);
         let result = apply(&mut txn);
         if let Some(entry) = txn.commit() {
@@ -124,17 +124,17 @@ impl SimulatedProvider {
     /// Fires all timers that are due at `now_ms`, so that no caller sees an expired authorization as valid.
     pub(crate) fn fire_due_timers(&self, state: &mut ProviderState, now_ms: i64) {
         let context = self.internal_context(now_ms);
-        for account in 0..state.stores.len() {
-            while let Some((due_at, timer)) = pop_due_timer(state, account, now_ms) {
-                self.transact(state, account, &context, |txn| fire_timer(txn, due_at, &timer));
+        for account_index in 0..state.stores.len() {
+            while let Some((due_at, timer)) = pop_due_timer(state, account_index, now_ms) {
+                self.transact(state, account_index, &context, |txn| fire_timer(txn, due_at, &timer));
             }
         }
     }
 }
 
 /// Removes and returns the earliest timer of an account, if it is due.
-fn pop_due_timer(state: &mut ProviderState, account: usize, now_ms: i64) -> Option<(i64, Timer)> {
-    let timers = &mut state.stores.get_mut(account)?.timers;
+fn pop_due_timer(state: &mut ProviderState, account_index: usize, now_ms: i64) -> Option<(i64, Timer)> {
+    let timers = &mut state.stores.get_mut(account_index)?.timers;
     if timers.first().is_none_or(|(due_at, _)| *due_at > now_ms) {
         return None;
     }

@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn buckets_report_their_reason_and_refill() {
+    fn limiter_names_exceeded_limit_and_admits_after_refill() {
         let mut limiter = RateLimiter::new(ApiRateLimits { per_account: Some(3), per_endpoint: Some(2) });
         let start = Instant::now();
         let mut admit =

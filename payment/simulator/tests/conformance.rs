@@ -54,7 +54,7 @@ async fn run_suite(name: &str, mut suite: Command, package: &Path) {
         return;
     }
     let directory = tempfile::tempdir().expect("create temp dir");
-    let running = Simulator::start(Options {
+    let simulator = Simulator::start(Options {
         listen: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
         rate_limits: ApiRateLimits { per_account: None, per_endpoint: None },
         accounts: (1..=10).map(Account::numbered).collect(),
@@ -63,17 +63,17 @@ async fn run_suite(name: &str, mut suite: Command, package: &Path) {
     })
     .await
     .expect("start simulator");
-    suite.env("SIMULATOR_URL", running.url()).kill_on_drop(true);
+    suite.env("SIMULATOR_URL", simulator.url()).kill_on_drop(true);
     let result = tokio::time::timeout(SUITE_TIMEOUT, suite.output()).await.expect("suite timed out");
     let output = result.expect("run suite");
     let log =
         [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
     eprintln!("{log}");
     assert!(output.status.success(), "the {name} suite failed:\n{log}");
-    for account in running.audit().accounts {
+    for account in simulator.audit().accounts {
         assert_eq!(account.totals.violations, Vec::<String>::new(), "{}", account.account);
     }
-    running.shutdown().await;
+    simulator.shutdown().await;
 }
 
 #[tokio::test]

@@ -159,22 +159,22 @@ impl ProviderCall {
 
     /// Refunds the remaining amount of an intent that was captured but has no order.
     ///
-    /// `earlier_refunds` counts the intent's existing refunds, which failed or were partial. The count makes
+    /// `earlier_refund_count` counts the intent's existing refunds, which failed or were partial. The count makes
     /// the idempotency key unique to this refund and is the same on every node.
     pub fn create_compensating_refund(
         task: &PaymentTask,
         intent: &IntentId,
-        earlier_refunds: usize,
+        earlier_refund_count: usize,
         exhausted_keys: u32,
     ) -> ProviderCall {
         let form = FormEncoder::new()
             .with_field(&["payment_intent"], intent)
             .with_field(&["metadata", "reservation"], task.reservation)
             .with_field(&["metadata", "try"], task.attempt);
-        let step = if earlier_refunds == 0 {
+        let step = if earlier_refund_count == 0 {
             "compensate".to_owned()
         } else {
-            format!("compensate-{earlier_refunds}")
+            format!("compensate-{earlier_refund_count}")
         };
         ProviderCall::post(task, Endpoint::CreateRefund, "/v1/refunds".to_owned(), form).with_idempotency_key(
             task,
@@ -311,12 +311,12 @@ fn inject_form_bug(task: &PaymentTask, method: &PaymentMethod, form: FormEncoder
 #[cfg(feature = "injected-bugs")]
 fn inject_key_bug(key: String) -> String {
     use std::sync::atomic::{AtomicU64, Ordering};
-    static CALLS: AtomicU64 = AtomicU64::new(0);
+    static CALL_COUNT: AtomicU64 = AtomicU64::new(0);
     let is_creation = key.contains(":create:");
     let captures_immediately =
         is_creation && engine::injected_bugs::is_active(engine::injected_bugs::Bug::ChargeOnCreate);
     if captures_immediately || engine::injected_bugs::is_active(engine::injected_bugs::Bug::NewKeyPerCall) {
-        return format!("{key}:call-{}", CALLS.fetch_add(1, Ordering::Relaxed));
+        return format!("{key}:call-{}", CALL_COUNT.fetch_add(1, Ordering::Relaxed));
     }
     key
 }

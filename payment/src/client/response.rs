@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn indefinite_responses_are_retried() {
+    fn responses_without_a_final_outcome_are_retried() {
         let lock_timeout = error_body("invalid_request_error", "lock_timeout");
         let key_in_use = error_body("idempotency_error", "idempotency_key_in_use");
         let api_error = error_body("api_error", "");
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn stored_failure_exhausts_key() {
+    fn stored_provider_failure_exhausts_idempotency_key() {
         let api_error = error_body("api_error", "");
         assert_eq!(
             classify_response(500, &[("idempotent-replayed", "true")], &api_error),

@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn swapped_keys_are_rejected_without_leaking() {
+    fn swapped_keys_are_rejected_and_error_omits_key() {
         let with_publishable_key = |key: &str| Account { publishable_key: key.to_owned(), ..account("a") };
         for key in ["sk_live_x7", "sk_test_x7", "rk_live_x7", "whsec_x7"] {
             let error = Accounts::new(vec![with_publishable_key(key)]).expect_err(key);

@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn http_requires_loopback_or_insecure() {
+    fn http_requires_loopback_host_or_insecure_flag() {
         let parse = |text, insecure| BaseUrl::new(text, insecure).map(|url| url.as_str().to_owned());
         assert_eq!(parse("https://api.stripe.com", false), Ok("https://api.stripe.com".to_owned()));
         assert_eq!(parse("https://api.stripe.com/", false), Ok("https://api.stripe.com".to_owned()));

@@ -159,7 +159,7 @@ impl<W> CallQueue<W> {
     }
 
     /// Releases the capacity of an admitted payment that will not be made.
-    pub(super) fn release(&mut self, account: &str) {
+    pub(super) fn release_admission(&mut self, account: &str) {
         if let Some(account) = self.accounts.get_mut(account) {
             account.admitted_payments.pop();
         }
@@ -208,7 +208,7 @@ impl<W> AccountQueue<W> {
     }
 }
 
-fn drain_time(calls: usize, rate: f64) -> Duration {
-    let calls = f64::from(u32::try_from(calls).unwrap_or(u32::MAX));
+fn drain_time(call_count: usize, rate: f64) -> Duration {
+    let calls = f64::from(u32::try_from(call_count).unwrap_or(u32::MAX));
     Duration::from_secs_f64(calls / rate)
 }

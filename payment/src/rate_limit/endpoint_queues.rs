@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::bucket::TokenBucket;
+use super::token_bucket::TokenBucket;
 use crate::client::Endpoint;
 use crate::config::AccountRateLimits;
 

@@ -81,7 +81,7 @@ impl CallRateLimiter {
     ///
     /// # Errors
     /// Returns [`PermitError`] if the queue is full, the account is unknown, or the limiter has shut down.
-    pub async fn acquire_start(
+    pub async fn acquire_start_permit(
         &self,
         account: &AccountName,
         deadline: Option<Instant>,
@@ -94,7 +94,7 @@ impl CallRateLimiter {
     ///
     /// # Errors
     /// Returns [`PermitError`] if the queue is full, the account is unknown, or the limiter has shut down.
-    pub async fn acquire(
+    pub async fn acquire_call_permit(
         &self,
         account: &AccountName,
         endpoint: Endpoint,
@@ -212,6 +212,6 @@ impl AdmissionControl {
 
     /// Releases the capacity of an admitted payment that will not be made.
     pub fn release(&self, account: &str) {
-        self.state.lock_queue().release(account);
+        self.state.lock_queue().release_admission(account);
     }
 }

@@ -4,13 +4,13 @@
 //! `call_queue` holds the scheduling logic and uses no clock or tasks; [`CallRateLimiter`] drives it. The
 //! provider limits each merchant account separately, so a node keeps one queue per account.
 
-mod bucket;
 mod call_queue;
 mod endpoint_queues;
 mod limiter;
 mod start_queue;
 #[cfg(test)]
 mod tests;
+mod token_bucket;
 
 pub use call_queue::PermitError;
 pub use limiter::{AdmissionControl, CallRateLimiter, RetryAfter};

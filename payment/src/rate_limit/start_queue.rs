@@ -45,11 +45,12 @@ impl<W> StartQueue<W> {
         self.started_payments.pop();
     }
 
-    /// Returns the next waiter that may start at `now`. `queued_creates` is the number of queued calls that
+    /// Returns the next waiter that may start at `now`. `queued_create_count` is the number of queued calls that
     /// create a payment intent, and `rate` is how many of those calls are sent per second.
-    pub(super) fn grant(&mut self, now: Duration, queued_creates: usize, rate: f64) -> Option<W> {
-        let backlog =
-            f64::from(u32::try_from(queued_creates + self.started_payments.count(now)).unwrap_or(u32::MAX));
+    pub(super) fn grant(&mut self, now: Duration, queued_create_count: usize, rate: f64) -> Option<W> {
+        let backlog = f64::from(
+            u32::try_from(queued_create_count + self.started_payments.count(now)).unwrap_or(u32::MAX),
+        );
         if backlog >= (rate * START_LEAD_TIME_SECS).max(1.0) {
             return None;
         }

@@ -14,7 +14,8 @@ use super::*;
 use crate::client::{Endpoint, RateLimitScope};
 use crate::config::{Account, AccountRateLimits, Accounts, Secret};
 
-const ORDER_CALLS: [Endpoint; 3] = [Endpoint::CreateIntent, Endpoint::ConfirmIntent, Endpoint::CaptureIntent];
+const ORDER_ENDPOINTS: [Endpoint; 3] =
+    [Endpoint::CreateIntent, Endpoint::ConfirmIntent, Endpoint::CaptureIntent];
 
 fn account_name(text: &str) -> AccountName {
     AccountName::new(text).expect("a name")
@@ -37,7 +38,7 @@ fn new_limiter(names: &[&str]) -> Arc<CallRateLimiter> {
 
 /// Waits for a permit to call `endpoint` on the provider account "a". The request has no deadline.
 async fn acquire_permit(limiter: &CallRateLimiter, endpoint: Endpoint) {
-    limiter.acquire(&account_name("a"), endpoint, None).await.expect("a permit");
+    limiter.acquire_call_permit(&account_name("a"), endpoint, None).await.expect("a permit");
 }
 
 type PermitLog = Arc<Mutex<BTreeMap<(AccountName, Endpoint), Vec<Duration>>>>;
@@ -55,12 +56,12 @@ async fn acquire_order_permits(
     release_by: Instant,
     started_at: Instant,
 ) {
-    limiter.acquire_start(&account, Some(release_by)).await.expect("a start permit");
+    limiter.acquire_start_permit(&account, Some(release_by)).await.expect("a start permit");
     let window = Duration::from_millis(PAYMENT_WINDOW.0);
     let pay_by = (Instant::now() + window).min(release_by);
-    for endpoint in ORDER_CALLS {
+    for endpoint in ORDER_ENDPOINTS {
         let deadline = if endpoint == Endpoint::CaptureIntent { started_at + CAPTURE_WINDOW } else { pay_by };
-        limiter.acquire(&account, endpoint, Some(deadline)).await.expect("a permit");
+        limiter.acquire_call_permit(&account, endpoint, Some(deadline)).await.expect("a permit");
         let (granted_at, deadline) = (started_at.elapsed(), deadline - started_at);
         assert!(
             granted_at <= deadline,
@@ -133,7 +134,7 @@ async fn account_limit_spans_all_endpoints() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn earliest_deadline_first_and_dropped_waiter_leaves_queue() {
+async fn permits_are_granted_by_deadline_and_skip_dropped_waiters() {
     let limiter = new_limiter(&["a"]);
     let started_at = Instant::now();
     acquire_permit(&limiter, Endpoint::CreateIntent).await;
@@ -143,12 +144,15 @@ async fn earliest_deadline_first_and_dropped_waiter_leaves_queue() {
         let (limiter, grant_order) = (Arc::clone(&limiter), Arc::clone(&grant_order));
         calls.spawn(async move {
             let due_at = deadline.map(|deadline| started_at + Duration::from_secs(deadline));
-            limiter.acquire(&account_name("a"), Endpoint::CreateIntent, due_at).await.expect("a permit");
+            limiter
+                .acquire_call_permit(&account_name("a"), Endpoint::CreateIntent, due_at)
+                .await
+                .expect("a permit");
             grant_order.lock().expect("the order").push(deadline);
         });
     }
     let account = account_name("a");
-    let dropped = limiter.acquire(&account, Endpoint::CreateIntent, Some(started_at));
+    let dropped = limiter.acquire_call_permit(&account, Endpoint::CreateIntent, Some(started_at));
     let timed_out = tokio::time::timeout(Duration::from_millis(1), dropped).await;
     assert!(timed_out.is_err(), "the next permit is not available yet");
     assert_eq!(limiter.waiter_count("a"), 4);
@@ -164,7 +168,10 @@ async fn throttling_affects_only_one_account() {
     let time_twenty_calls = async |account: &str| {
         let started_at = Instant::now();
         for _ in 0..20 {
-            limiter.acquire(&account_name(account), Endpoint::ConfirmIntent, None).await.expect("a permit");
+            limiter
+                .acquire_call_permit(&account_name(account), Endpoint::ConfirmIntent, None)
+                .await
+                .expect("a permit");
         }
         started_at.elapsed()
     };
@@ -186,7 +193,7 @@ async fn throttling_affects_only_one_account() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn admission_refuses_late_payment() {
+async fn admission_refuses_payment_that_would_miss_its_deadline() {
     let limiter = new_limiter(&["a", "b"]);
     let admission = limiter.admission_control();
     let deadline = Instant::now() + Duration::from_secs(120);
@@ -229,7 +236,7 @@ async fn admitted_payments_meet_deadline() {
     let (admission, log, started_at) = (limiter.admission_control(), PermitLog::default(), Instant::now());
     let deadline = started_at + Duration::from_secs(40);
     let mut orders = JoinSet::new();
-    let mut refused = 0;
+    let mut refused_count = 0;
     // For 30 s, 40 payments per second arrive against a capacity of 25.
     for _ in 0..30 * 40 {
         sleep(Duration::from_millis(25)).await;
@@ -242,7 +249,7 @@ async fn admitted_payments_meet_deadline() {
                 started_at,
             ));
         } else {
-            refused += 1;
+            refused_count += 1;
         }
     }
     orders.join_all().await;
@@ -250,7 +257,7 @@ async fn admitted_payments_meet_deadline() {
     let log = log.lock().expect("the log");
     let confirmed = &log[&(account_name("a"), Endpoint::ConfirmIntent)];
     assert!(confirmed.iter().all(|at| *at <= Duration::from_secs(40)), "{:?}", confirmed.last());
-    assert_eq!(refused + confirmed.len(), 1_200);
+    assert_eq!(refused_count + confirmed.len(), 1_200);
     assert!(confirmed.len() >= 880, "{} confirmed of about 900 possible", confirmed.len());
 }
 
@@ -263,13 +270,16 @@ async fn payment_starts_shortly_before_first_call() {
         let limiter = Arc::clone(&limiter);
         orders.spawn(async move {
             let deadline = started_at + Duration::from_secs(900) + Duration::from_millis(n);
-            limiter.acquire_start(&account_name("a"), Some(deadline)).await.expect("a start permit");
+            limiter.acquire_start_permit(&account_name("a"), Some(deadline)).await.expect("a start permit");
             // Simulate the Raft commit that records the start of the payment.
             sleep(Duration::from_millis(200)).await;
             let payment_started_at = Instant::now();
             let pay_by = payment_started_at + Duration::from_secs(120);
-            for endpoint in &ORDER_CALLS[..2] {
-                limiter.acquire(&account_name("a"), *endpoint, Some(pay_by)).await.expect("a permit");
+            for endpoint in &ORDER_ENDPOINTS[..2] {
+                limiter
+                    .acquire_call_permit(&account_name("a"), *endpoint, Some(pay_by))
+                    .await
+                    .expect("a permit");
             }
             payment_started_at.elapsed()
         });
@@ -283,11 +293,11 @@ async fn payment_starts_shortly_before_first_call() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn started_payments_that_never_call_expire() {
+async fn start_permits_expire_if_no_provider_call_follows() {
     let limiter = new_limiter(&["a"]);
     let started_at = Instant::now();
     for _ in 0..100 {
-        limiter.acquire_start(&account_name("a"), None).await.expect("a start permit");
+        limiter.acquire_start_permit(&account_name("a"), None).await.expect("a start permit");
     }
     let elapsed = started_at.elapsed();
     assert!(elapsed >= Duration::from_secs(5), "payments started faster than they could call: {elapsed:?}");
@@ -305,7 +315,7 @@ async fn calls_without_deadline_are_not_starved() {
         let (limiter, endpoint) = (Arc::clone(&limiter), Endpoint::ALL[n % 4]);
         backlog.spawn(async move {
             let _result = limiter
-                .acquire(&account_name("a"), endpoint, Some(started_at + Duration::from_secs(60)))
+                .acquire_call_permit(&account_name("a"), endpoint, Some(started_at + Duration::from_secs(60)))
                 .await;
         });
     }
@@ -325,7 +335,7 @@ async fn calls_without_deadline_are_not_starved() {
 }
 
 #[test]
-fn capacity_is_separate_with_and_without_deadline() {
+fn calls_with_and_without_deadline_have_separate_queue_limits() {
     let mut queue = CallQueue::new(&accounts(&["a"]));
     let (one_second, no_deadline) = (Duration::from_secs(1), Duration::MAX);
     let mut fill = |request, deadline| {
@@ -344,31 +354,30 @@ async fn shutdown_fails_waiters() {
     let limiter = new_limiter(&["a"]);
     acquire_permit(&limiter, Endpoint::GetIntent).await;
     let shared_limiter = Arc::clone(&limiter);
-    let waiter =
-        tokio::spawn(
-            async move { shared_limiter.acquire(&account_name("a"), Endpoint::GetIntent, None).await },
-        );
+    let waiter = tokio::spawn(async move {
+        shared_limiter.acquire_call_permit(&account_name("a"), Endpoint::GetIntent, None).await
+    });
     tokio::task::yield_now().await;
     limiter.shutdown().await;
     assert_eq!(waiter.await.expect("no panic"), Err(PermitError::ShutDown));
     assert_eq!(
-        limiter.acquire(&account_name("a"), Endpoint::GetIntent, None).await,
+        limiter.acquire_call_permit(&account_name("a"), Endpoint::GetIntent, None).await,
         Err(PermitError::ShutDown)
     );
     assert_eq!(limiter.waiter_count("a"), 0);
     let running_limiter = new_limiter(&["a"]);
     assert_eq!(
-        running_limiter.acquire(&account_name("x"), Endpoint::GetIntent, None).await,
+        running_limiter.acquire_call_permit(&account_name("x"), Endpoint::GetIntent, None).await,
         Err(PermitError::UnknownAccount)
     );
     running_limiter.shutdown().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn adapts_to_lower_provider_limit() {
+async fn limiter_adapts_to_lower_provider_limit() {
     let limiter = new_limiter(&["a"]);
     let started_at = Instant::now();
-    let (mut accepted_times, mut refused) = (Vec::<Duration>::new(), 0_u32);
+    let (mut accepted_times, mut refused_count) = (Vec::<Duration>::new(), 0_u32);
     // The provider accepts 10 calls per second although 25 are configured, as if another node were also
     // calling it.
     while started_at.elapsed() < Duration::from_secs(120) {
@@ -378,7 +387,7 @@ async fn adapts_to_lower_provider_limit() {
         if recent < 10 {
             accepted_times.push(now);
         } else {
-            refused += 1;
+            refused_count += 1;
             limiter.on_rate_limited(
                 &account_name("a"),
                 Endpoint::ConfirmIntent,
@@ -388,6 +397,6 @@ async fn adapts_to_lower_provider_limit() {
         }
     }
     assert!(accepted_times.len() >= 120 * 6, "{} accepted of 1,200 possible", accepted_times.len());
-    assert!(refused <= 60, "{refused} refused");
+    assert!(refused_count <= 60, "{refused_count} refused");
     limiter.shutdown().await;
 }

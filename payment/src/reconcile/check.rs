@@ -18,7 +18,9 @@ pub(super) fn check_paid_order(
     match (paid_order.capture, &intent.status) {
         (CaptureState::Failed, _) => {
             let reservation = paid_order.reservation.to_string();
-            check_orphan(account, reservation, Some(paid_order.order), intent).into_iter().collect()
+            check_intent_without_order(account, reservation, Some(paid_order.order), intent)
+                .into_iter()
+                .collect()
         }
         (_, IntentStatus::Succeeded) => check_amount(paid_order, intent)
             .into_iter()
@@ -26,13 +28,13 @@ pub(super) fn check_paid_order(
             .collect(),
         // The payment is authorized, and flashsale has yet to capture the funds.
         (CaptureState::Pending, IntentStatus::RequiresCapture) => Vec::new(),
-        (_, status) => vec![missing_charge(paid_order, Some(status.as_str().to_owned()))],
+        (_, status) => vec![missing_charge_difference(paid_order, Some(status.as_str().to_owned()))],
     }
 }
 
 /// Checks an intent that should have no captured or authorized funds, because its order is missing or
 /// cancelled.
-pub(super) fn check_orphan(
+pub(super) fn check_intent_without_order(
     account: &AccountName,
     reservation: String,
     order: Option<OrderId>,
@@ -49,7 +51,7 @@ pub(super) fn check_orphan(
     }
 }
 
-pub(super) fn missing_charge(paid_order: &PaidOrder, status: Option<String>) -> Difference {
+pub(super) fn missing_charge_difference(paid_order: &PaidOrder, status: Option<String>) -> Difference {
     Difference::MissingCharge { order: paid_order.order, intent: paid_order.intent.to_string(), status }
 }
 
@@ -62,7 +64,7 @@ fn check_amount(paid_order: &PaidOrder, intent: &Intent) -> Option<Difference> {
 }
 
 fn check_refunds(paid_order: &PaidOrder, intent: &Intent, refunds: RefundTotals) -> Option<Difference> {
-    let (order, intent, expected) = (paid_order.order, intent.id.clone(), paid_order.refunded);
+    let (order, intent, expected) = (paid_order.order, intent.id.clone(), paid_order.refunded_amount);
     let refunded = refunds.total();
     (!refunds.is_consistent_with(expected)).then_some(Difference::WrongRefund {
         order,

@@ -67,7 +67,7 @@ impl Comparison {
     pub(super) fn finish(mut self) -> ReconciliationReport {
         for paid_order in std::mem::take(&mut self.unmatched_orders).into_values() {
             if paid_order.is_in_period && paid_order.capture != CaptureState::Failed {
-                self.report.push(check::missing_charge(&paid_order, None));
+                self.report.push(check::missing_charge_difference(&paid_order, None));
             }
         }
         self.report
@@ -133,19 +133,19 @@ mod tests {
         "eu".parse().expect("a name")
     }
 
-    fn paid_order_record(n: u64, capture: CaptureState, refunded: u64) -> PaidOrder {
+    fn paid_order_record(n: u64, capture: CaptureState, refunded_amount: u64) -> PaidOrder {
         PaidOrder {
             order: OrderId::new(ShardId(1), 1, n),
             reservation: ReservationId::new(ShardId(1), 2, n),
             intent: format!("pi_{n}").parse().expect("an id"),
             price: Money { amount: 500, currency: "usd".parse().expect("a currency") },
             capture,
-            refunded,
+            refunded_amount,
             is_in_period: true,
         }
     }
 
-    fn intent(n: u64, status: &str, received: u64, refunded: u64) -> Intent {
+    fn test_intent(n: u64, status: &str, received: u64, refunded: u64) -> Intent {
         let charge = json!({"id": "ch_1", "amount_refunded": refunded});
         serde_json::from_value(json!({
             "id": format!("pi_{n}"), "status": status, "amount": 500, "amount_received": received,
@@ -173,7 +173,12 @@ mod tests {
                 Some(SuspectedDifference::Orphan(orphan)) => orphan
                     .unexplained_by(intent, progress)
                     .and_then(|orphan| {
-                        check::check_orphan(&eu_account(), orphan.reservation, orphan.order, intent)
+                        check::check_intent_without_order(
+                            &eu_account(),
+                            orphan.reservation,
+                            orphan.order,
+                            intent,
+                        )
                     })
                     .into_iter()
                     .collect(),
@@ -189,7 +194,7 @@ mod tests {
 
     #[test]
     fn matching_records_have_no_differences() {
-        let sales = [
+        let paid_orders = [
             paid_order_record(1, CaptureState::Captured, 0),
             paid_order_record(2, CaptureState::Captured, 200),
             paid_order_record(3, CaptureState::Pending, 0),
@@ -197,19 +202,19 @@ mod tests {
             paid_order_record(5, CaptureState::Failed, 0),
             paid_order_record(6, CaptureState::Failed, 0),
         ];
-        let mut foreign = intent(9, "succeeded", 700, 0);
-        foreign.metadata = None;
+        let mut foreign_intent = test_intent(9, "succeeded", 700, 0);
+        foreign_intent.metadata = None;
         let intents = [
-            intent(1, "succeeded", 500, 0),
-            intent(2, "succeeded", 500, 200),
-            intent(3, "requires_capture", 0, 0),
-            intent(4, "succeeded", 500, 0),
-            intent(5, "canceled", 0, 0),
-            intent(7, "canceled", 0, 0),
-            intent(8, "succeeded", 500, 500),
-            foreign,
+            test_intent(1, "succeeded", 500, 0),
+            test_intent(2, "succeeded", 500, 200),
+            test_intent(3, "requires_capture", 0, 0),
+            test_intent(4, "succeeded", 500, 0),
+            test_intent(5, "canceled", 0, 0),
+            test_intent(7, "canceled", 0, 0),
+            test_intent(8, "succeeded", 500, 500),
+            foreign_intent,
         ];
-        let report = compare(&sales, &intents);
+        let report = compare(&paid_orders, &intents);
         assert!(report.is_clean(), "{report:?}");
         assert_eq!((report.order_count, report.intent_count, report.foreign_intent_count), (6, 7, 1));
     }
@@ -240,8 +245,9 @@ mod tests {
         let (captured, pending) =
             (paid_order_record(1, CaptureState::Captured, 0), paid_order_record(1, CaptureState::Pending, 0));
         let refunded = paid_order_record(1, CaptureState::Captured, 100);
-        let (canceled, authorized) = (intent(1, "canceled", 0, 0), intent(1, "requires_capture", 0, 0));
-        let charged = |received, refunded| intent(1, "succeeded", received, refunded);
+        let (canceled, authorized) =
+            (test_intent(1, "canceled", 0, 0), test_intent(1, "requires_capture", 0, 0));
+        let charged = |received, refunded| test_intent(1, "succeeded", received, refunded);
         let wrong_amount = Difference::WrongAmount {
             order,
             intent: id(),
@@ -268,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn intent_explained_by_current_state_is_no_difference() {
+    fn intent_of_valid_order_or_running_payment_is_not_reported() {
         let sold = |n, capture| ReservationProgress::Sold(paid_order_record(n, capture, 0));
         for (progress, is_difference) in [
             (ReservationProgress::InProgress { attempt: 2 }, false),
@@ -282,12 +288,12 @@ mod tests {
             (ReservationProgress::Closed, true),
         ] {
             for status in ["requires_capture", "succeeded"] {
-                let report = compare_with_progress(&[], &[intent(1, status, 500, 0)], &progress);
+                let report = compare_with_progress(&[], &[test_intent(1, status, 500, 0)], &progress);
                 assert_eq!(!report.is_clean(), is_difference, "{status} {progress:?}: {report:?}");
             }
             for status in ["requires_action", "processing", "canceled", "requires_payment_method"] {
                 assert!(
-                    compare_with_progress(&[], &[intent(1, status, 0, 0)], &progress).is_clean(),
+                    compare_with_progress(&[], &[test_intent(1, status, 0, 0)], &progress).is_clean(),
                     "{status}"
                 );
             }
@@ -295,10 +301,10 @@ mod tests {
     }
 
     #[test]
-    fn payment_that_may_predate_period_is_not_missing() {
+    fn order_possibly_paid_before_period_is_not_reported_as_missing_charge() {
         let early_order =
             PaidOrder { is_in_period: false, ..paid_order_record(1, CaptureState::Captured, 0) };
         assert!(compare(std::slice::from_ref(&early_order), &[]).is_clean());
-        assert!(!compare(&[early_order], &[intent(1, "canceled", 0, 0)]).is_clean());
+        assert!(!compare(&[early_order], &[test_intent(1, "canceled", 0, 0)]).is_clean());
     }
 }

@@ -14,7 +14,7 @@ const ATTEMPTS_MAX: u32 = 8;
 /// Delay before the first retry. It doubles after each attempt.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
 /// Sanity limit on the number of refunds of one intent.
-const REFUNDS_MAX: usize = 1_000;
+const REFUNDS_PER_INTENT_MAX: usize = 1_000;
 
 /// Selects, by creation time in Unix seconds, the payment intents that reconciliation compares with the
 /// orders. The range must cover the intent of every such order. An intent can be created minutes before its
@@ -78,7 +78,7 @@ impl LedgerReader<'_> {
             if is_last {
                 return Ok(refunds);
             }
-            if refunds.len() >= REFUNDS_MAX {
+            if refunds.len() >= REFUNDS_PER_INTENT_MAX {
                 return Err(self.error(format!("{intent} has more than a thousand refunds")));
             }
         }

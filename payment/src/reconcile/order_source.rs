@@ -63,7 +63,7 @@ pub struct PaidOrder {
     pub price: Money,
     pub capture: CaptureState,
     /// Refunded amount, in minor units.
-    pub refunded: u64,
+    pub refunded_amount: u64,
     /// Whether the payment intent is known to have been created within the period being reconciled. An order
     /// from early in the period may have an intent from before the period.
     pub is_in_period: bool,

@@ -39,9 +39,9 @@ pub async fn reconcile<S: OrderSource + Sync>(
     let mut comparison = Comparison::new(paid_orders);
     for account in provider.accounts().iter() {
         let ledger = LedgerReader { provider, account: &account.name };
-        let mut after: Option<String> = None;
+        let mut last_intent_id: Option<String> = None;
         loop {
-            let page = ledger.fetch_intents_page(period, after.as_deref()).await?;
+            let page = ledger.fetch_intents_page(period, last_intent_id.as_deref()).await?;
             for intent in &page.data {
                 if let Some(suspected) = comparison.match_intent(&account.name, intent) {
                     let verified =
@@ -50,7 +50,7 @@ pub async fn reconcile<S: OrderSource + Sync>(
                 }
             }
             match page.data.into_iter().next_back() {
-                Some(last_intent) if page.has_more => after = Some(last_intent.id),
+                Some(last_intent) if page.has_more => last_intent_id = Some(last_intent.id),
                 _ => break,
             }
         }
@@ -101,10 +101,10 @@ impl<S: OrderSource> DifferenceVerifier<'_, S> {
         let OrphanIntent { reservation, order, .. } = orphan;
         let account = self.ledger.account;
         let Ok(id) = IntentId::new(&intent.id) else {
-            return Ok(check::check_orphan(account, reservation, order, intent));
+            return Ok(check::check_intent_without_order(account, reservation, order, intent));
         };
         let current = self.ledger.fetch_intent(&id).await?;
-        Ok(check::check_orphan(account, reservation, order, &current))
+        Ok(check::check_intent_without_order(account, reservation, order, &current))
     }
 
     /// Re-reads `listed_order` and its intent until the result is stable. State can change between the two
@@ -146,7 +146,7 @@ impl<S: OrderSource> DifferenceVerifier<'_, S> {
         let from_intent = RefundTotals::from_intent(intent);
         let is_captured =
             paid_order.capture != CaptureState::Failed && intent.status == IntentStatus::Succeeded;
-        if !is_captured || from_intent.is_consistent_with(paid_order.refunded) {
+        if !is_captured || from_intent.is_consistent_with(paid_order.refunded_amount) {
             return Ok(from_intent);
         }
         let mut totals = RefundTotals::default();

@@ -85,7 +85,7 @@ impl SagaCore {
     /// Starts running the tasks of `shard`, which this node now leads. `tasks` is the complete list.
     pub fn on_leader_elected(&mut self, now: UnixMillis, shard: ShardId, tasks: Vec<PaymentTask>) {
         self.led_shards.insert(shard);
-        let all_jobs = JobId::range(shard, RESERVATION_ID_MIN, RESERVATION_ID_MAX);
+        let all_jobs = JobId::range_for_reservations(shard, RESERVATION_ID_MIN, RESERVATION_ID_MAX);
         self.replace_tasks(now, all_jobs, tasks);
     }
 
@@ -95,7 +95,7 @@ impl SagaCore {
             return;
         }
         for SagaTasks { reservation, tasks } in updates {
-            self.replace_tasks(now, JobId::range(shard, reservation, reservation), tasks);
+            self.replace_tasks(now, JobId::range_for_reservations(shard, reservation, reservation), tasks);
         }
     }
 
@@ -104,7 +104,7 @@ impl SagaCore {
         self.led_shards.remove(&shard);
         self.replace_tasks(
             UnixMillis(0),
-            JobId::range(shard, RESERVATION_ID_MIN, RESERVATION_ID_MAX),
+            JobId::range_for_reservations(shard, RESERVATION_ID_MIN, RESERVATION_ID_MAX),
             Vec::new(),
         );
         self.timers.remove(&shard);

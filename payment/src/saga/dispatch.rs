@@ -3,7 +3,7 @@
 use engine::types::saga::PaymentTaskStep;
 
 use super::outcome_handler::{OutcomeHandler, TaskDecision};
-use super::{intent, refund, sync};
+use super::{intent, order_sync, refund};
 use crate::client::{CallOutcome, Endpoint, ProviderObject, RetryReason};
 
 /// Decides what to do after a call to `endpoint`.
@@ -12,7 +12,7 @@ pub(super) fn on_outcome(
     endpoint: Endpoint,
     outcome: CallOutcome,
 ) -> TaskDecision {
-    let is_fetch = endpoint.is_read();
+    let is_read = endpoint.is_read();
     let is_sync = matches!(handler.task.step, PaymentTaskStep::Sync { .. });
     let is_refund = matches!(
         handler.task.step,
@@ -22,23 +22,23 @@ pub(super) fn on_outcome(
         CallOutcome::Retry(retry)
             if endpoint == Endpoint::ListDisputes && retry.reason == RetryReason::Unauthorized(403) =>
         {
-            sync::on_disputes_forbidden(handler)
+            order_sync::on_disputes_forbidden(handler)
         }
         CallOutcome::Retry(retry) => handler.on_retryable_error(&retry),
-        CallOutcome::KeyExhausted { status } => handler.on_key_exhausted(is_fetch, status),
+        CallOutcome::KeyExhausted { status } => handler.on_key_exhausted(is_read, status),
         CallOutcome::Success(object) => match object {
-            ProviderObject::Intent(intent) if is_sync => sync::on_intent(handler, &intent),
+            ProviderObject::Intent(intent) if is_sync => order_sync::on_intent(handler, &intent),
             ProviderObject::Intent(intent) if is_refund => refund::on_intent(handler, &intent),
-            ProviderObject::Intent(intent) => intent::on_intent(handler, is_fetch, &intent),
+            ProviderObject::Intent(intent) => intent::on_intent(handler, is_read, &intent),
             ProviderObject::Refund(refund) => refund::on_refund(handler, &refund),
             ProviderObject::Refunds(page) => refund::on_refund_page(handler, page),
-            ProviderObject::Disputes(page) => sync::on_disputes(handler, &page.data),
+            ProviderObject::Disputes(page) => order_sync::on_disputes(handler, &page.data),
             ProviderObject::Intents(_) | ProviderObject::Events(_) => {
                 handler.on_invalid_response("unexpected list")
             }
         },
         CallOutcome::Refused(refused) => match refused.error.code_or_kind() {
-            code if is_fetch => handler.on_fetch_refused(code),
+            code if is_read => handler.on_fetch_refused(code),
             code if is_refund => refund::on_refused(handler, code),
             _ if intent::is_request_failure(handler.task, &refused) => {
                 intent::on_request_failure(handler, refused)
@@ -46,7 +46,7 @@ pub(super) fn on_outcome(
             code => intent::on_refused(handler, code),
         },
         CallOutcome::Declined(decline) => match decline.code.as_str() {
-            code if is_fetch => handler.on_fetch_refused(code),
+            code if is_read => handler.on_fetch_refused(code),
             code if is_refund => refund::on_refused(handler, code),
             code => intent::on_declined(handler, code, decline.intent.as_deref()),
         },

@@ -8,6 +8,7 @@
 mod core;
 mod dispatch;
 mod intent;
+mod order_sync;
 mod outcome_handler;
 mod phase;
 mod plan;
@@ -18,7 +19,6 @@ mod retry_policy;
 mod sanitize;
 #[cfg(test)]
 mod scenarios;
-mod sync;
 mod task_entry;
 mod task_table;
 

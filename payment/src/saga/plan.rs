@@ -24,7 +24,7 @@ pub(super) enum NextStep {
 /// Returns the next step. The body of a POST request depends only on `task`. `progress` selects which request
 /// is sent and which idempotency key it uses.
 pub(super) fn next_step(task: &PaymentTask, progress: &TaskProgress, now: UnixMillis) -> NextStep {
-    let (is_overdue, exhausted_keys) = (now >= task.deadline, progress.exhausted_key_count);
+    let (is_overdue, exhausted_key_count) = (now >= task.deadline, progress.exhausted_key_count);
     match &task.step {
         // The shard abandons a payment at its deadline, so starting an overdue payment is pointless.
         PaymentTaskStep::Start if is_overdue => NextStep::PollLater,
@@ -32,18 +32,18 @@ pub(super) fn next_step(task: &PaymentTask, progress: &TaskProgress, now: UnixMi
         // A retry could create a second intent, because the provider may have forgotten the idempotency key.
         // Rejecting the payment is safe, because no intent has been confirmed yet.
         PaymentTaskStep::Create { .. } if keys_may_have_expired(task, now) => {
-            NextStep::Report(ProviderResult::Rejected(sanitize::decline_code("try_too_old")))
+            NextStep::Report(ProviderResult::Rejected(sanitize::sanitize_decline_code("try_too_old")))
         }
         PaymentTaskStep::Create { .. } if is_overdue => NextStep::PollLater,
         PaymentTaskStep::Create { method } => {
-            NextStep::Call(ProviderCall::create_intent(task, method, exhausted_keys))
+            NextStep::Call(ProviderCall::create_intent(task, method, exhausted_key_count))
         }
         // Never confirm past the deadline, but still fetch the result of an earlier confirmation.
         PaymentTaskStep::Confirm { intent, .. } if is_overdue || progress.must_fetch(task, now) => {
             fetch_intent(task, intent)
         }
         PaymentTaskStep::Confirm { intent, method, return_url } => NextStep::Call(
-            ProviderCall::confirm_intent(task, intent, method, return_url.as_ref(), exhausted_keys),
+            ProviderCall::confirm_intent(task, intent, method, return_url.as_ref(), exhausted_key_count),
         ),
         PaymentTaskStep::Poll { intent } => fetch_intent(task, intent),
         PaymentTaskStep::Capture { intent, .. } | PaymentTaskStep::Cancel { intent }
@@ -52,10 +52,10 @@ pub(super) fn next_step(task: &PaymentTask, progress: &TaskProgress, now: UnixMi
             fetch_intent(task, intent)
         }
         PaymentTaskStep::Capture { intent, order } => {
-            NextStep::Call(ProviderCall::capture_intent(task, intent, *order, exhausted_keys))
+            NextStep::Call(ProviderCall::capture_intent(task, intent, *order, exhausted_key_count))
         }
         PaymentTaskStep::Cancel { intent } => {
-            NextStep::Call(ProviderCall::cancel_intent(task, intent, exhausted_keys))
+            NextStep::Call(ProviderCall::cancel_intent(task, intent, exhausted_key_count))
         }
         PaymentTaskStep::Recheck { .. } if is_overdue => NextStep::PollLater,
         PaymentTaskStep::Compensate { intent, .. } if progress.fetch_state == FetchState::GetIntent => {
@@ -81,14 +81,14 @@ pub(super) fn next_step(task: &PaymentTask, progress: &TaskProgress, now: UnixMi
                 task,
                 intent,
                 progress.listed_refunds.len(),
-                exhausted_keys,
+                exhausted_key_count,
             ))
         }
         PaymentTaskStep::Refund { intent, provider_refund: None, .. } if progress.must_fetch(task, now) => {
             list_refunds(task, intent, progress)
         }
         PaymentTaskStep::Refund { refund, intent, amount, provider_refund: None, .. } => {
-            NextStep::Call(ProviderCall::create_refund(task, *refund, intent, *amount, exhausted_keys))
+            NextStep::Call(ProviderCall::create_refund(task, *refund, intent, *amount, exhausted_key_count))
         }
         PaymentTaskStep::Sync { intent, .. } => match progress.fetch_state {
             FetchState::ListRefunds => list_refunds(task, intent, progress),

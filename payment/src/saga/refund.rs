@@ -14,11 +14,11 @@ use crate::client::{Intent, IntentStatus, Page, Refund, RefundState};
 const REFUNDS_MAX: usize = 1_000;
 /// The provider's error code for an unknown intent. It suggests a wrong API key and says nothing about the
 /// refund.
-const RESOURCE_MISSING: &str = "resource_missing";
-const ALREADY_REFUNDED: &str = "charge_already_refunded";
+const RESOURCE_MISSING_CODE: &str = "resource_missing";
+const ALREADY_REFUNDED_CODE: &str = "charge_already_refunded";
 /// flashsale's own failure code: a compensating refund succeeded, but the intent's refunds still add up to
 /// less than the captured amount.
-const REFUND_INCOMPLETE: &str = "refund_incomplete";
+const REFUND_INCOMPLETE_CODE: &str = "refund_incomplete";
 
 /// Kind of refund that a task performs. `is_recorded` is whether the provider's refund id is already in the
 /// replicated state.
@@ -106,8 +106,12 @@ fn is_recheck(step: &PaymentTaskStep) -> bool {
 fn on_failed(handler: &mut OutcomeHandler<'_>, kind: &RefundKind, reason: &str) -> ProviderResult {
     handler.alarms.push(AlarmCause::RefundFailed(reason.to_owned()));
     match kind {
-        RefundKind::Compensation { .. } => ProviderResult::CompensationFailed(sanitize::decline_code(reason)),
-        RefundKind::Operator { id, .. } => ProviderResult::RefundFailed(*id, sanitize::decline_code(reason)),
+        RefundKind::Compensation { .. } => {
+            ProviderResult::CompensationFailed(sanitize::sanitize_decline_code(reason))
+        }
+        RefundKind::Operator { id, .. } => {
+            ProviderResult::RefundFailed(*id, sanitize::sanitize_decline_code(reason))
+        }
     }
 }
 
@@ -174,7 +178,7 @@ fn on_incomplete_compensation(handler: &mut OutcomeHandler<'_>, is_recorded: boo
         return TaskDecision::Report(vec![on_failed(
             handler,
             &RefundKind::Compensation { is_recorded },
-            REFUND_INCOMPLETE,
+            REFUND_INCOMPLETE_CODE,
         )]);
     }
     let earlier_refunds = u32::try_from(handler.progress.listed_refunds.len()).unwrap_or(u32::MAX);
@@ -211,7 +215,7 @@ fn reduced_amount(handler: &OutcomeHandler<'_>) -> Option<u64> {
 
 pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> TaskDecision {
     let is_recorded = match refund_kind(handler) {
-        Some(RefundKind::Operator { .. }) if code != RESOURCE_MISSING => {
+        Some(RefundKind::Operator { .. }) if code != RESOURCE_MISSING_CODE => {
             return handler.fetch_after_refusal(code, true);
         }
         Some(RefundKind::Compensation { is_recorded } | RefundKind::Operator { is_recorded, .. }) => {
@@ -219,7 +223,7 @@ pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> TaskDe
         }
         None => return handler.on_invalid_response("unexpected refund for this step"),
     };
-    if code != ALREADY_REFUNDED {
+    if code != ALREADY_REFUNDED_CODE {
         handler.alarms.push(AlarmCause::Refused(code.to_owned()));
     }
     if !is_recorded {

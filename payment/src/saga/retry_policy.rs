@@ -56,8 +56,8 @@ impl RetryPolicy {
         }
     }
 
-    /// Returns the backoff after `failures` consecutive failures, counted from 1.
-    pub(super) fn backoff(&self, task: &PaymentTask, failures: u32) -> DurationMillis {
+    /// Returns the backoff after `failure_count` consecutive failures, counted from 1.
+    pub(super) fn backoff(&self, task: &PaymentTask, failure_count: u32) -> DurationMillis {
         let cap = match task.step {
             // A poll without a deadline follows a webhook event for a finished payment, so no buyer is
             // waiting.
@@ -71,11 +71,11 @@ impl RetryPolicy {
             PaymentTaskStep::Recheck { .. } => self.refund_poll_interval_max,
             _ => self.settlement_backoff_max,
         };
-        exponential_delay(self.initial_backoff, failures.saturating_sub(1), cap)
+        exponential_delay(self.initial_backoff, failure_count.saturating_sub(1), cap)
     }
 
-    /// Returns the interval before the next poll, given the number of earlier `polls`.
-    pub(super) fn poll_interval(&self, task: &PaymentTask, polls: u32) -> DurationMillis {
+    /// Returns the interval before the next poll, given the number of earlier `poll_count`.
+    pub(super) fn poll_interval(&self, task: &PaymentTask, poll_count: u32) -> DurationMillis {
         let cap = match task.step {
             PaymentTaskStep::Recheck { .. } => return self.refund_recheck_interval,
             PaymentTaskStep::Refund { .. } | PaymentTaskStep::Compensate { .. } => {
@@ -83,7 +83,7 @@ impl RetryPolicy {
             }
             _ => self.intent_poll_interval_max,
         };
-        exponential_delay(self.initial_poll_interval, polls, cap)
+        exponential_delay(self.initial_poll_interval, poll_count, cap)
     }
 }
 

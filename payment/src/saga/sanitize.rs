@@ -10,7 +10,7 @@ const CODE_LENGTH_MAX: usize = 64;
 const SDK_ACTION_TYPE: &str = "use_stripe_sdk";
 
 /// Converts a provider error code. Drops invalid characters and truncates the code.
-pub(super) fn decline_code(raw: &str) -> DeclineCode {
+pub(super) fn sanitize_decline_code(raw: &str) -> DeclineCode {
     let sanitized: String = raw.chars().filter(char::is_ascii_graphic).take(CODE_LENGTH_MAX).collect();
     DeclineCode::new(&sanitized)
         .unwrap_or_else(|_| DeclineCode::new("unknown").expect("the fallback code is valid"))
@@ -21,7 +21,7 @@ pub(super) fn decline_code(raw: &str) -> DeclineCode {
 /// For an SDK action, adds the client secret, which the SDK needs to retrieve the intent. An action that is
 /// too long to store is reduced to its type and, for an SDK action, the client secret. With the secret, the
 /// buyer's page can fetch the rest from the provider.
-pub(super) fn next_action(intent: &Intent) -> Option<NextAction> {
+pub(super) fn sanitize_next_action(intent: &Intent) -> Option<NextAction> {
     let action = intent.next_action.as_ref()?.expose();
     let type_only = json!({ "type": action.get("type") });
     let secret = intent.client_secret.as_ref().filter(|_| type_only["type"] == SDK_ACTION_TYPE);
@@ -42,10 +42,10 @@ mod tests {
 
     #[test]
     fn any_code_is_storable() {
-        assert_eq!(&*decline_code("insufficient_funds"), "insufficient_funds");
-        assert_eq!(&*decline_code("a b\nc"), "abc");
-        assert_eq!(&*decline_code(""), "unknown");
-        assert_eq!(&*decline_code(&"x".repeat(100)), "x".repeat(64));
+        assert_eq!(&*sanitize_decline_code("insufficient_funds"), "insufficient_funds");
+        assert_eq!(&*sanitize_decline_code("a b\nc"), "abc");
+        assert_eq!(&*sanitize_decline_code(""), "unknown");
+        assert_eq!(&*sanitize_decline_code(&"x".repeat(100)), "x".repeat(64));
     }
 
     /// Returns what the buyer receives for an intent with `action` and the client secret `pi_1_secret_2`.
@@ -55,7 +55,7 @@ mod tests {
         });
         let intent: Intent = serde_json::from_value(object).expect("an intent");
         assert!(!format!("{intent:?}").contains("secret_2"), "{intent:?}");
-        serde_json::from_str(&next_action(&intent).expect("a storable action")).expect("JSON")
+        serde_json::from_str(&sanitize_next_action(&intent).expect("a storable action")).expect("JSON")
     }
 
     #[test]

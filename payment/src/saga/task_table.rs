@@ -41,7 +41,11 @@ impl JobId {
     }
 
     /// Returns the range that covers all jobs of the reservations from `first` to `last`.
-    pub(super) fn range(shard: ShardId, first: ReservationId, last: ReservationId) -> RangeInclusive<JobId> {
+    pub(super) fn range_for_reservations(
+        shard: ShardId,
+        first: ReservationId,
+        last: ReservationId,
+    ) -> RangeInclusive<JobId> {
         let min = JobId { shard, reservation: first, kind: JobKind::Attempt(0) };
         let max = JobId { shard, reservation: last, kind: JobKind::Refund(RefundId([0xff; 16])) };
         min..=max

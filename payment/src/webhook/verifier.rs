@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn any_secret_verifies_and_identifies_account() {
+    fn event_signed_with_any_configured_secret_is_accepted_for_that_secrets_account() {
         assert_eq!(
             verify(&format!("t={SIGNED_AT},v1={OLD_SIGNATURE}"), BODY, SIGNED_AT),
             Ok(Some("eu".to_owned()))

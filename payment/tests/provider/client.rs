@@ -102,7 +102,7 @@ async fn errors_are_classified_using_headers() {
 }
 
 #[tokio::test]
-async fn refused_connection_is_unreachable() {
+async fn refused_connection_is_reported_as_unreachable() {
     let server = MockServer::start(Vec::new()).await;
     let config = fixtures::config(&server);
     drop(server);
@@ -128,7 +128,7 @@ async fn redirects_are_not_followed_and_failures_are_not_retried() {
 }
 
 #[tokio::test]
-async fn refused_proxy_tunnel_is_unreachable_and_reveals_no_key() {
+async fn refused_proxy_tunnel_is_reported_as_unreachable_and_leaks_no_api_key() {
     let proxy = MockServer::start(vec![MockResponse::Http(407, Vec::new(), String::new())]).await;
     let provider = MockServer::start(Vec::new()).await;
     let config = fixtures::config_with_base_url(&format!("https://{}", provider.address));
@@ -142,7 +142,7 @@ async fn refused_proxy_tunnel_is_unreachable_and_reveals_no_key() {
 }
 
 #[tokio::test]
-async fn unknown_account_sends_nothing() {
+async fn call_for_unknown_account_is_not_sent() {
     let server = MockServer::start(Vec::new()).await;
     let client = client(&fixtures::config(&server));
     let unknown_account = "us".parse().expect("a name");
@@ -179,7 +179,7 @@ async fn debug_output_contains_no_secrets() {
 }
 
 #[tokio::test]
-async fn calls_are_counted_and_cancelled_after_shutdown() {
+async fn calls_update_metrics_and_shutdown_cancels_later_calls() {
     let limited = || MockResponse::error(429, "invalid_request_error", "rate_limit");
     let server = MockServer::start(vec![
         limited(),

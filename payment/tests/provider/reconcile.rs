@@ -15,14 +15,14 @@ use crate::server::{MockResponse, MockServer, RecordedRequest};
 
 const PERIOD: ReconcilePeriod = ReconcilePeriod { since: 1_763_850_000, until: 1_763_860_000 };
 
-pub(crate) fn captured_sale(n: u64) -> PaidOrder {
+pub(crate) fn captured_order(n: u64) -> PaidOrder {
     PaidOrder {
         order: OrderId::new(SHARD, 1, n),
         reservation: ReservationId::new(SHARD, 1, n),
         intent: format!("pi_{n}").parse().expect("an id"),
         price: fixtures::task(fixtures::create_step()).price,
         capture: CaptureState::Captured,
-        refunded: 0,
+        refunded_amount: 0,
         is_in_period: true,
     }
 }
@@ -65,27 +65,27 @@ fn intent_page(ids: &[u64], has_more: bool) -> MockResponse {
     list_response(&ids.iter().map(|n| intent_json(*n)).collect::<Vec<_>>().join(","), has_more)
 }
 
-/// Reconciles `sales` against a mock provider that replies with `responses`. Also returns the requests that
+/// Reconciles `paid_orders` against a mock provider that replies with `responses`. Also returns the requests that
 /// the mock received.
 pub(crate) async fn reconcile_against_mock<S: OrderSource + Sync>(
-    sales: &[PaidOrder],
-    orders: S,
+    paid_orders: &[PaidOrder],
+    order_source: S,
     responses: Vec<MockResponse>,
 ) -> (Result<ReconciliationReport, ReconcileError<S::Error>>, Vec<RecordedRequest>) {
     let server = MockServer::start(responses).await;
     let provider = fixtures::provider(&fixtures::config(&server));
-    let result = reconcile(&provider, sales.to_vec(), &orders, PERIOD).await;
+    let result = reconcile(&provider, paid_orders.to_vec(), &order_source, PERIOD).await;
     provider.shutdown().await;
     (result, server.requests())
 }
 
 #[tokio::test]
-async fn reads_all_pages_and_retries_failed_page() {
+async fn reconcile_reads_all_pages_and_retries_failed_page() {
     let refetched = MockResponse::ok(&intent_json(4));
     let responses =
         vec![intent_page(&[4, 3], true), refetched, MockResponse::CloseAfterRead, intent_page(&[2], false)];
     let (report, requests) = reconcile_against_mock(
-        &[captured_sale(1), captured_sale(2), captured_sale(3)],
+        &[captured_order(1), captured_order(2), captured_order(3)],
         ALL_RESERVATIONS_CLOSED,
         responses,
     )
@@ -104,7 +104,7 @@ async fn reads_all_pages_and_retries_failed_page() {
 }
 
 #[tokio::test]
-async fn unreadable_ledger_fails_promptly_and_names_the_remedy() {
+async fn failure_to_list_intents_is_reported_promptly_with_a_remedy() {
     let unavailable = |seconds| MockResponse::Http(503, vec![("retry-after", seconds)], String::new());
     // The eighth attempt is the last, so there is no reason to wait for its `Retry-After`.
     let outage = [vec![unavailable("0"); 7], vec![unavailable("60")]].concat();
@@ -113,30 +113,32 @@ async fn unreadable_ledger_fails_promptly_and_names_the_remedy() {
         (outage, "cannot be read: server; try again later"),
         (wrong_key, "cannot be read: unauthorized; check the account's key and the base URL"),
     ] {
-        let attempts = responses.len();
+        let attempt_count = responses.len();
         let finished = timeout(
             Duration::from_secs(30),
-            reconcile_against_mock(&[captured_sale(1)], ALL_RESERVATIONS_CLOSED, responses),
+            reconcile_against_mock(&[captured_order(1)], ALL_RESERVATIONS_CLOSED, responses),
         )
         .await;
         let (result, requests) = finished.expect("no wait after the last attempt");
         let Err(ReconcileError::Ledger(error)) = &result else { panic!("{result:?}") };
-        assert_eq!((&error.account, requests.len()), (&fixtures::eu_account(), attempts));
+        assert_eq!((&error.account, requests.len()), (&fixtures::eu_account(), attempt_count));
         assert!(error.to_string().ends_with(message_suffix), "{error}");
     }
 }
 
 #[tokio::test]
-async fn orphan_cancelled_before_refetch_is_no_difference() {
-    let held = intent_json(4)
+async fn orphan_intent_is_not_reported_if_refetch_shows_it_cancelled() {
+    let uncaptured_intent = intent_json(4)
         .replace("succeeded", "requires_capture")
         .replace("\"amount_received\": 99900", "\"a\": 0");
-    for (refetched, differs) in [(held.clone(), true), (held.replace("requires_capture", "canceled"), false)]
-    {
+    for (refetched, differs) in [
+        (uncaptured_intent.clone(), true),
+        (uncaptured_intent.replace("requires_capture", "canceled"), false),
+    ] {
         let (report, requests) = reconcile_against_mock(
             &[],
             ALL_RESERVATIONS_CLOSED,
-            vec![list_response(&held, false), MockResponse::ok(&refetched)],
+            vec![list_response(&uncaptured_intent, false), MockResponse::ok(&refetched)],
         )
         .await;
         let report = report.expect("the ledger");
@@ -151,7 +153,7 @@ async fn orphan_cancelled_before_refetch_is_no_difference() {
 }
 
 #[tokio::test]
-async fn payment_in_progress_or_order_query_error_skips_refetch() {
+async fn intent_is_not_refetched_if_payment_is_in_progress_or_order_query_fails() {
     for (progress, expected) in [
         (Ok(ReservationProgress::InProgress { attempt: 1 }), Ok(true)),
         (Err("no node answers"), Err(ReconcileError::Orders("no node answers"))),

@@ -7,13 +7,13 @@ use payment::reconcile::{CaptureState, Difference, OrderSource, PaidOrder, Reser
 use crate::server::MockResponse;
 use crate::{fixtures, reconcile};
 
-fn sale_record(capture: CaptureState, refunded: u64) -> PaidOrder {
-    PaidOrder { capture, refunded, ..reconcile::captured_sale(1) }
+fn paid_order(capture: CaptureState, refunded_amount: u64) -> PaidOrder {
+    PaidOrder { capture, refunded_amount, ..reconcile::captured_order(1) }
 }
 
 /// What reconciliation finds when it reads the order again.
 struct CurrentOrders {
-    sale: PaidOrder,
+    current_order: PaidOrder,
     /// Whether the refund with id "ours" is pending.
     refund_pending: bool,
 }
@@ -26,8 +26,8 @@ impl OrderSource for CurrentOrders {
     }
 
     async fn paid_order(&self, order: OrderId) -> Result<Option<PaidOrder>, &'static str> {
-        assert_eq!(order, self.sale.order);
-        Ok(Some(self.sale.clone()))
+        assert_eq!(order, self.current_order.order);
+        Ok(Some(self.current_order.clone()))
     }
 
     async fn is_refund_pending(&self, refund: &str) -> Result<bool, &'static str> {
@@ -62,47 +62,50 @@ async fn run_reconcile(
 }
 
 #[tokio::test]
-async fn change_since_listing_is_no_difference() {
+async fn order_that_changed_after_listing_is_not_reported() {
     for (listed, current, intent_json) in [
         // After the order was listed, a refund succeeded (first case) or the capture failed (second case).
         (
-            sale_record(CaptureState::Captured, 0),
-            sale_record(CaptureState::Captured, 100),
+            paid_order(CaptureState::Captured, 0),
+            paid_order(CaptureState::Captured, 100),
             intent_with_refund("succeeded", 100),
         ),
         (
-            sale_record(CaptureState::Pending, 0),
-            sale_record(CaptureState::Failed, 0),
+            paid_order(CaptureState::Pending, 0),
+            paid_order(CaptureState::Failed, 0),
             intent_with_refund("canceled", 0),
         ),
     ] {
-        let current = CurrentOrders { sale: current, refund_pending: false };
+        let current = CurrentOrders { current_order: current, refund_pending: false };
         let responses = vec![single_item_page(&intent_json), MockResponse::ok(&intent_json)];
         assert_eq!(run_reconcile(listed, current, responses).await, (Vec::new(), 2));
     }
 }
 
 #[tokio::test]
-async fn only_stable_difference_is_reported() {
-    let missing = |status: &str| Difference::MissingCharge {
-        order: reconcile::captured_sale(1).order,
+async fn difference_is_reported_only_if_it_persists_across_rereads() {
+    let missing_charge = |status: &str| Difference::MissingCharge {
+        order: reconcile::captured_order(1).order,
         intent: "pi_1".to_owned(),
         status: Some(status.to_owned()),
     };
-    let (record, canceled) = (sale_record(CaptureState::Captured, 0), intent_with_refund("canceled", 0));
-    let current = CurrentOrders { sale: record.clone(), refund_pending: false };
+    let (record, canceled) = (paid_order(CaptureState::Captured, 0), intent_with_refund("canceled", 0));
+    let current = CurrentOrders { current_order: record.clone(), refund_pending: false };
     let responses =
         vec![single_item_page(&canceled), MockResponse::ok(&canceled), MockResponse::ok(&canceled)];
-    assert_eq!(run_reconcile(record.clone(), current, responses).await, (vec![missing("canceled")], 3));
+    assert_eq!(
+        run_reconcile(record.clone(), current, responses).await,
+        (vec![missing_charge("canceled")], 3)
+    );
     // The intent changes between reads and finally matches.
     let (held, captured) = (intent_with_refund("requires_capture", 0), intent_with_refund("succeeded", 0));
-    let current = CurrentOrders { sale: record.clone(), refund_pending: false };
+    let current = CurrentOrders { current_order: record.clone(), refund_pending: false };
     let responses = vec![single_item_page(&canceled), MockResponse::ok(&held), MockResponse::ok(&captured)];
     assert_eq!(run_reconcile(record, current, responses).await, (Vec::new(), 3));
 }
 
 #[tokio::test]
-async fn refund_pending_on_either_side_is_no_difference() {
+async fn refund_pending_locally_or_at_provider_is_not_reported() {
     let (operator_metadata, dashboard_metadata) = (r#"{"refund": "ours"}"#, "{}");
     for (status, metadata, refund_pending, differs) in [
         ("pending", operator_metadata, true, false),
@@ -112,10 +115,15 @@ async fn refund_pending_on_either_side_is_no_difference() {
         ("succeeded", operator_metadata, false, true),
     ] {
         let (record, intent_json) =
-            (sale_record(CaptureState::Captured, 0), intent_with_refund("succeeded", 100));
-        let round = || [MockResponse::ok(&intent_json), single_item_page(&refund_json(status, metadata))];
-        let responses = [single_item_page(&intent_json)].into_iter().chain(round()).chain(round()).collect();
-        let current = CurrentOrders { sale: record.clone(), refund_pending };
+            (paid_order(CaptureState::Captured, 0), intent_with_refund("succeeded", 100));
+        let reread_responses =
+            || [MockResponse::ok(&intent_json), single_item_page(&refund_json(status, metadata))];
+        let responses = [single_item_page(&intent_json)]
+            .into_iter()
+            .chain(reread_responses())
+            .chain(reread_responses())
+            .collect();
+        let current = CurrentOrders { current_order: record.clone(), refund_pending };
         let expected = Difference::WrongRefund {
             order: record.order,
             intent: "pi_1".to_owned(),

@@ -95,7 +95,7 @@ async fn accept_loop(listener: TcpListener, script: Arc<Mutex<Script>>) {
     }
 }
 
-async fn serve_connection(mut stream: TcpStream, number: usize, script: Arc<Mutex<Script>>) {
+async fn serve_connection(mut stream: TcpStream, connection_index: usize, script: Arc<Mutex<Script>>) {
     loop {
         // Dropping a stream with unread data makes the kernel send a reset.
         if stream.readable().await.is_err() {
@@ -110,7 +110,7 @@ async fn serve_connection(mut stream: TcpStream, number: usize, script: Arc<Mute
         if matches!(response, MockResponse::ResetBeforeRead) {
             return;
         }
-        let Some(recorded) = read_request(&mut stream, number).await else { return };
+        let Some(recorded) = read_request(&mut stream, connection_index).await else { return };
         script.lock().expect("the script").requests.push(recorded);
         if !send_scripted_response(&mut stream, response).await {
             return;
@@ -146,10 +146,10 @@ async fn send_scripted_response(stream: &mut TcpStream, response: MockResponse) 
 }
 
 /// Reads a request. Returns `None` if the connection closes first.
-async fn read_request(stream: &mut TcpStream, connection: usize) -> Option<RecordedRequest> {
+async fn read_request(stream: &mut TcpStream, connection_index: usize) -> Option<RecordedRequest> {
     let mut bytes = Vec::new();
     loop {
-        if let Some(recorded) = parse_request(&bytes, connection) {
+        if let Some(recorded) = parse_request(&bytes, connection_index) {
             return Some(recorded);
         }
         if stream.read_buf(&mut bytes).await.ok()? == 0 {

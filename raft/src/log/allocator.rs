@@ -106,7 +106,7 @@ impl SegmentAllocator {
         let header = SegmentHeader { number: self.next_number, size_bytes: self.segment_bytes, salt };
         file.write_at(0, &header.encode()).map_err(Error::write("write", &temp_path))?;
         file.sync().map_err(Error::sync(&temp_path))?;
-        let path = segment::path(&self.dir, self.next_number);
+        let path = segment::file_path(&self.dir, self.next_number);
         self.disk.rename(&temp_path, &path).map_err(Error::io("rename", &temp_path))?;
         self.sync_dir()?;
         Ok(Segment::new(header, path, file))
@@ -194,7 +194,7 @@ pub(super) mod tests {
 
     #[test]
     fn zero_fill_uses_small_writes_unless_urgent() {
-        let writes_and_syncs = |is_urgent: bool| {
+        let count_writes_and_syncs = |is_urgent: bool| {
             let disk = SimDisk::new();
             let mut allocator = test_allocator(&disk);
             let _bypass = is_urgent.then(|| allocator.throttle_bypass().engage());
@@ -202,7 +202,7 @@ pub(super) mod tests {
             allocator.spare_or_new_file().expect("create segment file");
             (disk.write_count() - writes, disk.sync_count() - syncs)
         };
-        assert_eq!([false, true].map(writes_and_syncs), [(80, 2), (20, 2)]);
+        assert_eq!([false, true].map(count_writes_and_syncs), [(80, 2), (20, 2)]);
         assert_eq!(
             next_write_len(SYNC_EVERY_BYTES - WRITE_CHUNK_BYTES, false),
             WRITE_CHUNK_BYTES,

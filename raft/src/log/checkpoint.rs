@@ -24,16 +24,17 @@ impl Checkpoint {
     pub(super) fn new(
         vote: Option<wire_types::Vote>,
         committed: Option<LogId>,
-        extent: &EntryRange,
+        entry_range: &EntryRange,
     ) -> Checkpoint {
-        let leaders = extent.leader_runs.iter().map(|&(index, leader_id)| LogId { leader_id, index }.into());
+        let run_starts =
+            entry_range.leader_runs.iter().map(|&(index, leader_id)| LogId { leader_id, index }.into());
         Checkpoint {
             vote,
             committed: committed.map(Into::into),
-            purged: extent.last_purged.map(Into::into),
-            first_index: extent.first_index,
-            next_index: extent.next_index,
-            leader_run_starts: leaders.collect(),
+            purged: entry_range.last_purged.map(Into::into),
+            first_index: entry_range.first_index,
+            next_index: entry_range.next_index,
+            leader_run_starts: run_starts.collect(),
         }
     }
 
@@ -46,13 +47,13 @@ impl Checkpoint {
     }
 
     pub(super) fn entry_range(&self) -> EntryRange {
-        let leaders =
+        let leader_runs =
             self.leader_run_starts.iter().map(|&id| LogId::from(id)).map(|id| (id.index, id.leader_id));
         EntryRange {
             last_purged: self.purged.map(Into::into),
             first_index: self.first_index,
             next_index: self.next_index,
-            leader_runs: leaders.collect(),
+            leader_runs: leader_runs.collect(),
         }
     }
 }

@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
+use super::entry_loading;
 use super::frame_builder::PendingLocation;
-use super::read;
 use super::record::WalRecord;
 use super::segment::Segment;
 use super::shard::{EntrySource, SharedShardState};
@@ -22,7 +22,7 @@ const COPY_BYTES_PER_FRAME: usize = 128 << 10;
 impl Writer {
     /// Enables cleaning while less than half of the stored bytes are live. At that ratio, each copied byte
     /// reclaims at least one dead byte.
-    pub(super) fn update_cleaning(&mut self) {
+    pub(super) fn update_is_cleaning(&mut self) {
         let stored_bytes: u64 = self.segments.iter().map(|segment| u64::from(segment.size_bytes)).sum();
         let live_bytes: u64 = self.written_states.values().map(WrittenShardState::live_bytes).sum();
         self.is_cleaning = self.segments.len() >= CLEANING_SEGMENTS_MIN && live_bytes < stored_bytes / 2;
@@ -37,7 +37,7 @@ impl Writer {
         let frame_len_max = self.frame_builder.len() + self.frame_builder.len() / 2 + COPY_BYTES_PER_FRAME;
         for (shard, span) in self.spans_in_segment(&oldest) {
             for index in span.first_index..span.next_index {
-                if self.frame_builder.len() >= frame_len_max || !self.relocate(&shard, index, &oldest) {
+                if self.frame_builder.len() >= frame_len_max || !self.relocate_entry(&shard, index, &oldest) {
                     break;
                 }
             }
@@ -49,14 +49,14 @@ impl Writer {
         let all_spans = self
             .written_states
             .iter()
-            .flat_map(|(shard, view)| view.spans.iter().map(move |span| (*shard, *span)));
+            .flat_map(|(shard, state)| state.spans.iter().map(move |span| (*shard, *span)));
         let in_segment = all_spans.filter(|(_, span)| span.segment == segment.number);
         in_segment.map(|(shard, span)| (self.shared.shard(shard), span)).collect()
     }
 
     /// Copies one entry into the frame. Returns `false` if it does not fit, is unreadable or is about to be
     /// removed.
-    fn relocate(&mut self, shard: &Arc<SharedShardState>, index: u64, segment: &Arc<Segment>) -> bool {
+    fn relocate_entry(&mut self, shard: &Arc<SharedShardState>, index: u64, segment: &Arc<Segment>) -> bool {
         // A removed entry needs no copy: the purge or truncation that releases its space is already queued.
         let Some(entry) = load_entry(shard, index, segment) else { return false };
         let Some((offset, bytes)) = self.add_record(shard.id, &WalRecord::Relocated(entry)) else {
@@ -78,7 +78,7 @@ fn load_entry(shard: &SharedShardState, index: u64, segment: &Segment) -> Option
     let source = shard.state().find_in_segment(index, segment.number)?;
     match source {
         EntrySource::Cached(entry) => Some(entry),
-        EntrySource::Stored(index, location) => match read::read_entry(shard.id, index, &location) {
+        EntrySource::Stored(index, location) => match entry_loading::read_entry(shard.id, index, &location) {
             Ok(entry) => Some(entry),
             Err(error) => {
                 // The segment stays on disk, so a later read of the entry or reopening the log reports this

@@ -119,44 +119,44 @@ mod tests {
     }
 
     fn range_with_entries(ids: &[(u64, u64)]) -> EntryRange {
-        let mut extent = EntryRange::default();
+        let mut range = EntryRange::default();
         for &(term, index) in ids {
-            extent.append(log_id(term, index)).expect("entries are contiguous");
+            range.append(log_id(term, index)).expect("entries are contiguous");
         }
-        extent
+        range
     }
 
     #[test]
     fn leaders_survive_truncation_and_purge() {
-        let mut extent = range_with_entries(&[(1, 0), (1, 1), (2, 2), (2, 3), (4, 4)]);
-        assert_eq!(extent.last_log_id_per_leader(0, 4), [log_id(1, 1), log_id(2, 3), log_id(4, 4)]);
-        extent.truncate_after(Some(log_id(2, 2)));
-        assert_eq!(extent.last_log_id(), Some(log_id(2, 2)));
-        extent.append(log_id(5, 3)).expect("entry is contiguous");
-        extent.purge(log_id(1, 1));
+        let mut range = range_with_entries(&[(1, 0), (1, 1), (2, 2), (2, 3), (4, 4)]);
+        assert_eq!(range.last_log_id_per_leader(0, 4), [log_id(1, 1), log_id(2, 3), log_id(4, 4)]);
+        range.truncate_after(Some(log_id(2, 2)));
+        assert_eq!(range.last_log_id(), Some(log_id(2, 2)));
+        range.append(log_id(5, 3)).expect("entry is contiguous");
+        range.purge(log_id(1, 1));
         assert_eq!(
-            (extent.log_id(1), extent.log_id(2), extent.log_id(3)),
+            (range.log_id(1), range.log_id(2), range.log_id(3)),
             (None, Some(log_id(2, 2)), Some(log_id(5, 3)))
         );
-        assert_eq!(extent.leader_runs.len(), 2);
+        assert_eq!(range.leader_runs.len(), 2);
     }
 
     #[test]
     fn gap_is_rejected_except_in_new_log() {
-        let mut extent = range_with_entries(&[(1, 7)]);
-        assert!(extent.append(log_id(1, 9)).is_err());
-        extent.purge(log_id(1, 20));
-        assert_eq!((extent.is_empty(), extent.last_log_id()), (true, Some(log_id(1, 20))));
-        assert!(extent.append(log_id(1, 22)).is_err());
-        assert!(extent.append(log_id(1, 21)).is_ok());
+        let mut range = range_with_entries(&[(1, 7)]);
+        assert!(range.append(log_id(1, 9)).is_err());
+        range.purge(log_id(1, 20));
+        assert_eq!((range.is_empty(), range.last_log_id()), (true, Some(log_id(1, 20))));
+        assert!(range.append(log_id(1, 22)).is_err());
+        assert!(range.append(log_id(1, 21)).is_ok());
     }
 
     #[test]
     fn truncating_below_purged_index_empties_log() {
-        let mut extent = range_with_entries(&[(1, 0), (1, 1), (1, 2)]);
-        extent.purge(log_id(1, 1));
-        extent.truncate_after(None);
-        assert_eq!((extent.first_index, extent.next_index, extent.last_log_id()), (2, 2, Some(log_id(1, 1))));
-        assert!(extent.leader_runs.is_empty());
+        let mut range = range_with_entries(&[(1, 0), (1, 1), (1, 2)]);
+        range.purge(log_id(1, 1));
+        range.truncate_after(None);
+        assert_eq!((range.first_index, range.next_index, range.last_log_id()), (2, 2, Some(log_id(1, 1))));
+        assert!(range.leader_runs.is_empty());
     }
 }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use primitives::ShardId;
 
 use crate::disk::is_out_of_space;
-use crate::remedy;
+use crate::operator_advice;
 
 /// An error that prevents the log from opening or from continuing to write.
 #[derive(Debug, thiserror::Error)]
@@ -31,24 +31,24 @@ pub enum Error {
     #[error(
         "{path} is corrupt at byte {offset}: {reason}; the node cannot start because this file holds \
          acknowledged writes; {remedy}",
-        remedy = remedy::FOR_CORRUPT_FILES
+        remedy = operator_advice::CORRUPT_FILES_ADVICE
     )]
     Corrupt { path: PathBuf, offset: u64, reason: String },
     /// A marker file is corrupt. The `shutdown_marker` and `high_water_mark` modules write these files.
     #[error(
         "{path}, which records where the log must end, is corrupt: {reason}; the node cannot start because \
          other files may also be corrupt; {remedy}",
-        remedy = remedy::FOR_CORRUPT_FILES
+        remedy = operator_advice::CORRUPT_FILES_ADVICE
     )]
     CorruptMarker { path: PathBuf, reason: &'static str },
     /// A segment is missing from the middle or the end of the log.
-    #[error("log segment {path} is missing; {remedy}", remedy = remedy::FOR_MISSING_FILES)]
+    #[error("log segment {path} is missing; {remedy}", remedy = operator_advice::MISSING_FILES_ADVICE)]
     MissingSegment { path: PathBuf },
     /// An entry is not in any remaining segment.
     #[error(
         "entry {index} of shard {shard} is not in any segment in {path} because the oldest segments are \
          missing; {remedy}",
-        remedy = remedy::FOR_MISSING_FILES
+        remedy = operator_advice::MISSING_FILES_ADVICE
     )]
     MissingEntry { shard: ShardId, index: u64, path: PathBuf },
     #[error("{path} has format {found}, but this version supports format {supported}; run a newer version")]

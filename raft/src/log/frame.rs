@@ -65,7 +65,13 @@ pub(super) fn checksum(frame: &[u8]) -> u32 {
 
 /// Pads the frame in `buffer` and fills in its header. `buffer` must contain space for the header, followed
 /// by the records.
-pub(super) fn seal(buffer: &mut Vec<u8>, sequence: u64, record_count: u32, opens_segment: bool, seed: u32) {
+pub(super) fn seal(
+    buffer: &mut Vec<u8>,
+    sequence: u64,
+    record_count: u32,
+    is_first_in_segment: bool,
+    seed: u32,
+) {
     let body_bytes =
         u32::try_from(buffer.len() - HEADER_BYTES).expect("frame fits in a segment of at most 1 GiB");
     buffer.resize(buffer.len().next_multiple_of(PAGE_BYTES as usize), 0);
@@ -74,7 +80,7 @@ pub(super) fn seal(buffer: &mut Vec<u8>, sequence: u64, record_count: u32, opens
     buffer[4..8].copy_from_slice(&record_count.to_le_bytes());
     buffer[8..16].copy_from_slice(&sequence.to_le_bytes());
     buffer[16..20].copy_from_slice(&body_bytes.to_le_bytes());
-    buffer[20..24].copy_from_slice(&u32::from(opens_segment).to_le_bytes());
+    buffer[20..24].copy_from_slice(&u32::from(is_first_in_segment).to_le_bytes());
     buffer[24..28].copy_from_slice(&body_crc.to_le_bytes());
     let header_crc = crc32c::crc32c_append(seed, &buffer[..28]);
     buffer[28..32].copy_from_slice(&header_crc.to_le_bytes());
@@ -84,7 +90,7 @@ pub(super) fn seal(buffer: &mut Vec<u8>, sequence: u64, record_count: u32, opens
 mod tests {
     use super::*;
 
-    fn frame() -> Vec<u8> {
+    fn sealed_frame() -> Vec<u8> {
         let mut buffer = vec![0; HEADER_BYTES];
         buffer.extend_from_slice(b"records");
         seal(&mut buffer, 7, 1, false, 99);
@@ -93,7 +99,7 @@ mod tests {
 
     #[test]
     fn frame_is_page_aligned_and_round_trips() {
-        let frame = frame();
+        let frame = sealed_frame();
         assert_eq!(frame.len(), PAGE_BYTES as usize);
         let header = FrameHeader::decode(&frame, 99).expect("header is valid");
         assert_eq!((header.sequence, header.record_count, header.body_bytes), (7, 1, 7));
@@ -102,8 +108,8 @@ mod tests {
 
     #[test]
     fn every_bit_flip_is_detected() {
-        for bit in 0..frame().len() * 8 {
-            let mut frame = frame();
+        for bit in 0..sealed_frame().len() * 8 {
+            let mut frame = sealed_frame();
             frame[bit / 8] ^= 1 << (bit % 8);
             assert!(
                 !FrameHeader::decode(&frame, 99).is_some_and(|header| header.is_body_intact(&frame, 99)),
@@ -114,6 +120,6 @@ mod tests {
 
     #[test]
     fn frame_from_another_segment_is_rejected() {
-        assert_eq!(FrameHeader::decode(&frame(), 98), None);
+        assert_eq!(FrameHeader::decode(&sealed_frame(), 98), None);
     }
 }

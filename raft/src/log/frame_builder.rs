@@ -52,8 +52,8 @@ impl FrameBuilder {
         self.buffer.len()
     }
 
-    pub(super) fn add(&mut self, shard: ShardId, record: &WalRecord, seed: u32) {
-        record.encode(shard, seed, &mut self.buffer);
+    pub(super) fn add(&mut self, shard: ShardId, record: &WalRecord, checksum_seed: u32) {
+        record.encode(shard, checksum_seed, &mut self.buffer);
         self.record_count += 1;
     }
 
@@ -64,8 +64,8 @@ impl FrameBuilder {
     }
 
     /// Pads the frame, fills in its header and returns its bytes.
-    pub(super) fn seal(&mut self, sequence: u64, opens_segment: bool, seed: u32) -> &[u8] {
-        frame::seal(&mut self.buffer, sequence, self.record_count, opens_segment, seed);
+    pub(super) fn seal(&mut self, sequence: u64, opens_segment: bool, checksum_seed: u32) -> &[u8] {
+        frame::seal(&mut self.buffer, sequence, self.record_count, opens_segment, checksum_seed);
         &self.buffer
     }
 }

@@ -87,7 +87,7 @@ impl SegmentHighWaterMark {
         }
         let latest_slot = latest.ok_or_else(|| corrupt("checksum mismatch"))?;
         if latest_slot.newest_segment > newest_on_disk {
-            return Err(Error::MissingSegment { path: segment::path(dir, newest_on_disk + 1) });
+            return Err(Error::MissingSegment { path: segment::file_path(dir, newest_on_disk + 1) });
         }
         let mut high_water_mark = SegmentHighWaterMark { path, file, latest_slot };
         // The mark is behind the files on disk, so bring it up to date. Either the node crashed between

@@ -127,7 +127,7 @@ impl Drop for Log {
 
 fn warn_if_torn(dir: &Path, torn_at: Option<(u64, u32)>) {
     if let Some((number, offset)) = torn_at {
-        let path = segment::path(dir, number);
+        let path = segment::file_path(dir, number);
         tracing::warn!(
             "discarding torn final frame at byte {offset} of {}; it was never acknowledged",
             path.display()

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::error::Error;
 use super::segment::PAGE_BYTES;
-use crate::process;
+use crate::fatal_exit;
 
 /// Options for a node's log. [`Options::default`] is suitable for production.
 #[derive(Clone, Debug)]
@@ -56,11 +56,11 @@ impl FatalErrorHook {
     /// further.
     pub fn exit_process() -> FatalErrorHook {
         FatalErrorHook::new(|error| {
-            process::exit_with_error(&format!("fatal write-ahead log error, exiting: {error}"));
+            fatal_exit::exit_with_error(&format!("fatal write-ahead log error, exiting: {error}"));
         })
     }
 
-    pub(super) fn report(&self, error: &Error) {
+    pub(super) fn invoke(&self, error: &Error) {
         (self.0)(error);
     }
 }

@@ -8,8 +8,8 @@ use futures_util::{Stream, TryStreamExt, stream};
 use openraft::OptionalSend;
 use openraft::storage::RaftLogReader;
 
+use super::entry_loading;
 use super::options::WriteMode;
-use super::read;
 use super::shard::{EntrySource, ShardLogState, entry_bytes};
 use super::shard_log::ShardLog;
 use crate::blocking;
@@ -22,23 +22,23 @@ const READ_BYTES_MAX: usize = 4 << 20;
 impl ShardLog {
     /// Reads the available entries in `from..to`, in order, up to `bytes_max` bytes. The first entry is
     /// returned even if it exceeds the limit.
-    async fn read(&self, from: u64, to: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
+    async fn read_entries(&self, from: u64, to: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
         let sources = locate_entries(&self.shard.state(), from, to, bytes_max);
         let cached_count = sources.iter().filter(|source| matches!(source, EntrySource::Cached(_))).count();
         let uncached_count = sources.len() - cached_count;
         self.driver.shared.counters.record_rereads(uncached_count);
         let shard = self.shard.id;
         if uncached_count == 0 || self.driver.shared.options.write_mode == WriteMode::Caller {
-            return read::load_entries(shard, sources);
+            return entry_loading::load_entries(shard, sources);
         }
-        blocking::run(move || read::load_entries(shard, sources)).await?
+        blocking::run(move || entry_loading::load_entries(shard, sources)).await?
     }
 
     /// Reads the next batch for `entries_stream`. The batch is empty at the end of the range or of the log.
     /// The first batch skips entries that were removed from the log. For a later batch (`has_started`), a
     /// removed entry is an error.
     async fn next_batch(&self, from: u64, to: u64, has_started: bool) -> io::Result<Vec<Entry>> {
-        let entries = self.read(from, to, READ_BYTES_MAX).await?;
+        let entries = self.read_entries(from, to, READ_BYTES_MAX).await?;
         if has_started && entries.first().is_some_and(|first| first.log_id.index != from) {
             let message = format!("shard {}: entry {from} was removed during the read", self.shard.id);
             return Err(io::Error::other(message));
@@ -87,7 +87,7 @@ impl RaftLogReader<RaftTypes> for ShardLog {
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
         let (from, to) = to_half_open_bounds(&range);
-        self.read(from, to, usize::MAX).await
+        self.read_entries(from, to, usize::MAX).await
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
@@ -95,7 +95,7 @@ impl RaftLogReader<RaftTypes> for ShardLog {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        self.read(start, end, READ_BYTES_MAX).await
+        self.read_entries(start, end, READ_BYTES_MAX).await
     }
 
     /// Reads a few megabytes at a time, so the backlog of a lagging replica need not fit in memory.

@@ -37,8 +37,8 @@ pub(super) struct RecoveredLog {
 /// # Errors
 /// Fails if any synced data is corrupt or missing.
 pub(super) fn recover(disk: &dyn Disk, dir: &Path) -> Result<RecoveredLog, Error> {
-    let numbers = segment::list_numbers(disk, dir)?;
-    let segments = numbers.into_iter().map(|number| Segment::open(disk, dir, number).map(Arc::new));
+    let segment_numbers = segment::list_numbers(disk, dir)?;
+    let segments = segment_numbers.into_iter().map(|number| Segment::open(disk, dir, number).map(Arc::new));
     let segments = segments.collect::<Result<Vec<_>, Error>>()?;
     let replay = ReplayState::default();
     let mut scanner = SegmentScanner {

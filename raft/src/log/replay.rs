@@ -60,8 +60,8 @@ impl ReplayState {
                     return Err(corrupt(pos, "checkpoint outside the first frame of the segment".to_owned()));
                 }
                 WalRecord::Checkpoint(checkpoint) => {
-                    let view = WrittenShardState::from_checkpoint(&checkpoint);
-                    self.apply_checkpoint(shard, view).map_err(|reason| corrupt(pos, reason))?;
+                    let checkpoint_state = WrittenShardState::from_checkpoint(&checkpoint);
+                    self.apply_checkpoint(shard, checkpoint_state).map_err(|reason| corrupt(pos, reason))?;
                     missing_checkpoints.remove(&shard);
                 }
                 record => {
@@ -96,15 +96,19 @@ impl ReplayState {
 
     /// Initializes a shard from a checkpoint in the oldest segment, or checks a later checkpoint against the
     /// state replayed so far.
-    fn apply_checkpoint(&mut self, shard: ShardId, checkpoint_view: WrittenShardState) -> Result<(), String> {
+    fn apply_checkpoint(
+        &mut self,
+        shard: ShardId,
+        checkpoint_state: WrittenShardState,
+    ) -> Result<(), String> {
         if self.next_sequence.is_none() {
-            let entries = EntryLocations::all_unknown(&checkpoint_view);
+            let entries = EntryLocations::all_unknown(&checkpoint_state);
             self.entry_locations.insert(shard, entries);
-            self.written_states.insert(shard, checkpoint_view);
+            self.written_states.insert(shard, checkpoint_state);
             return Ok(());
         }
         let replayed = self.written_states.get(&shard).cloned().unwrap_or_default();
-        if replayed.checkpoint() == checkpoint_view.checkpoint() {
+        if replayed.checkpoint() == checkpoint_state.checkpoint() {
             Ok(())
         } else {
             Err(format!("checkpoint for shard {shard} does not match the preceding records"))
@@ -117,13 +121,13 @@ impl ReplayState {
         record: &WalRecord,
         location: EntryLocation,
     ) -> Result<(), String> {
-        let view = self.written_states.entry(shard).or_default();
-        view.apply(record, location.segment.number, location.bytes.into())?;
+        let written_state = self.written_states.entry(shard).or_default();
+        written_state.apply(record, location.segment.number, location.bytes.into())?;
         let entries = self.entry_locations.entry(shard).or_default();
         if matches!(record, WalRecord::Reset) {
             entries.locations.clear();
         }
-        entries.resize_to(view);
+        entries.resize_to(written_state);
         if let WalRecord::Append(entry) | WalRecord::Relocated(entry) = record {
             entries.set(entry.log_id.index, location);
         }
@@ -139,7 +143,7 @@ impl ReplayState {
         dir: &Path,
     ) -> Result<BTreeMap<ShardId, Arc<SharedShardState>>, Error> {
         let mut shards = BTreeMap::new();
-        for (&id, view) in &self.written_states {
+        for (&id, written_state) in &self.written_states {
             let entries = self.entry_locations.remove(&id).unwrap_or_default();
             let first = entries.first_index;
             let locations: Option<Vec<EntryLocation>> = entries.locations.iter().cloned().collect();
@@ -148,8 +152,12 @@ impl ReplayState {
                     entries.locations.iter().take_while(|location| location.is_some()).count();
                 Error::MissingEntry { shard: id, index: first + located_count as u64, path: dir.to_owned() }
             })?;
-            let state =
-                ShardLogState::from_recovery(view.vote, view.committed, view.entry_range.clone(), locations);
+            let state = ShardLogState::from_recovery(
+                written_state.vote,
+                written_state.committed,
+                written_state.entry_range.clone(),
+                locations,
+            );
             shards.insert(id, SharedShardState::new(id, state));
         }
         Ok(shards)
@@ -159,16 +167,18 @@ impl ReplayState {
 impl EntryLocations {
     /// Marks the location of each entry in `view`, the oldest segment's checkpoint, as unknown. Those entries
     /// were in segments that have been freed, so a later record must copy or remove each of them.
-    fn all_unknown(view: &WrittenShardState) -> EntryLocations {
-        let mut entries =
-            EntryLocations { first_index: view.entry_range.first_index, locations: VecDeque::new() };
-        entries.resize_to(view);
+    fn all_unknown(checkpoint_state: &WrittenShardState) -> EntryLocations {
+        let mut entries = EntryLocations {
+            first_index: checkpoint_state.entry_range.first_index,
+            locations: VecDeque::new(),
+        };
+        entries.resize_to(checkpoint_state);
         entries
     }
 
     /// Resizes to the shard's current index range: drops removed entries and adds `None` for appended ones.
-    fn resize_to(&mut self, view: &WrittenShardState) {
-        let (first, next) = (view.entry_range.first_index, view.entry_range.next_index);
+    fn resize_to(&mut self, written_state: &WrittenShardState) {
+        let (first, next) = (written_state.entry_range.first_index, written_state.entry_range.next_index);
         if self.locations.is_empty() {
             self.first_index = first;
         }
@@ -191,13 +201,13 @@ pub(super) fn verified_frame_at<'a>(
     segment: &'a Arc<Segment>,
     bytes: &Bytes,
     offset: u32,
-    expected: Option<u64>,
+    expected_sequence: Option<u64>,
 ) -> Option<VerifiedFrame<'a>> {
     let rest = bytes.get(offset as usize..)?;
     let header = frame::FrameHeader::decode(rest, segment.checksum_seed)?;
     let len = usize::try_from(header.frame_bytes()).ok()?;
     let is_intact = rest.get(..len).is_some_and(|frame| header.is_body_intact(frame, segment.checksum_seed));
-    let is_in_sequence = expected.is_none_or(|expected| expected == header.sequence);
+    let is_in_sequence = expected_sequence.is_none_or(|expected| expected == header.sequence);
     let has_valid_position = header.is_first_in_segment == (offset == PAGE_BYTES);
     (is_intact && is_in_sequence && has_valid_position).then(|| {
         let bytes = bytes.slice(offset as usize..offset as usize + len);

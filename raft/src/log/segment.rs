@@ -95,7 +95,7 @@ impl Segment {
 
     /// Opens segment `number` in `dir` and validates its header.
     pub(super) fn open(disk: &dyn Disk, dir: &Path, number: u64) -> Result<Segment, Error> {
-        let path = path(dir, number);
+        let path = file_path(dir, number);
         let file = disk.open(&path).map_err(Error::io("open", &path))?;
         let corrupt = |reason: String| Error::Corrupt { path: path.clone(), offset: 0, reason };
         let len = file.len().map_err(Error::io("stat", &path))?;
@@ -122,7 +122,7 @@ impl Segment {
     }
 }
 
-pub(super) fn path(dir: &Path, number: u64) -> PathBuf {
+pub(super) fn file_path(dir: &Path, number: u64) -> PathBuf {
     dir.join(format!("{number:020}{FILE_SUFFIX}"))
 }
 
@@ -133,7 +133,7 @@ pub(super) fn list_numbers(disk: &dyn Disk, dir: &Path) -> Result<Vec<u64>, Erro
         names.iter().filter_map(|name| name.strip_suffix(FILE_SUFFIX)?.parse().ok()).collect();
     numbers.sort_unstable();
     match numbers.windows(2).find(|pair| pair[0] + 1 != pair[1]) {
-        Some(pair) => Err(Error::MissingSegment { path: path(dir, pair[0] + 1) }),
+        Some(pair) => Err(Error::MissingSegment { path: file_path(dir, pair[0] + 1) }),
         None => Ok(numbers),
     }
 }

@@ -85,7 +85,7 @@ impl SegmentPool {
 
     /// Reports that `remaining` of the current segment's `total` bytes are free. Once less than a quarter is
     /// free, allocation runs unthrottled, so that the next segment is ready in time even on a slow disk.
-    pub(super) fn report_remaining(&mut self, remaining: u32, total: u32) {
+    pub(super) fn report_remaining_bytes(&mut self, remaining: u32, total: u32) {
         if remaining < total / 4 {
             self.bypass_guard.get_or_insert_with(|| self.throttle_bypass.engage());
         }
@@ -246,9 +246,9 @@ mod tests {
         );
         let mut pool =
             SegmentPool::start(allocator, VecDeque::new(), shared).expect("caller mode spawns no thread");
-        pool.report_remaining(25, 100);
+        pool.report_remaining_bytes(25, 100);
         assert!(throttle.is_active());
-        pool.report_remaining(24, 100);
+        pool.report_remaining_bytes(24, 100);
         assert!(!throttle.is_active());
         pool.next_segment().expect("allocate segment");
         assert!(throttle.is_active());

@@ -102,7 +102,7 @@ impl SharedLogState {
     pub(super) fn fail(&self, error: &Error) {
         self.queue.close();
         if !self.has_failed.swap(true, Relaxed) {
-            self.options.on_fatal.report(error);
+            self.options.on_fatal.invoke(error);
         }
         let mut queued = VecDeque::new();
         self.queue.try_take_batch(&mut queued);

@@ -120,7 +120,7 @@ impl CleanShutdownMarker {
     }
 
     fn corrupt_segment_error(&self, (number, offset): (u64, u32), reason: String) -> Error {
-        Error::Corrupt { path: segment::path(&self.dir, number), offset: offset.into(), reason }
+        Error::Corrupt { path: segment::file_path(&self.dir, number), offset: offset.into(), reason }
     }
 
     fn read(&self) -> Result<Option<LogEnd>, Error> {

@@ -17,11 +17,11 @@ const SYNC_BUCKETS: BucketLayout = BucketLayout::micros(&[
 #[derive(Clone, Debug, PartialEq)]
 pub struct Stats {
     /// Frames written. A frame is a batch of records that is written and synced together.
-    pub frames: u64,
-    /// Records written, including the log's own bookkeeping. Divide by `frames` for the average batch size.
-    pub records: u64,
+    pub frames_written: u64,
+    /// Records written, including the log's own bookkeeping. Divide by `frames_written` for the average batch size.
+    pub records_written: u64,
     /// Bytes written, including padding.
-    pub bytes: u64,
+    pub bytes_written: u64,
     /// Raft entries copied out of old segment files so that those files could be freed.
     pub entries_relocated: u64,
     /// Entries read from segments because they were not cached.
@@ -29,7 +29,7 @@ pub struct Stats {
     /// Time taken to write and sync each frame.
     pub sync_latency: HistogramSnapshot,
     /// Segments that contain frames.
-    pub segments: u64,
+    pub segment_count: u64,
     /// Bytes of cached entries.
     pub cached_bytes: usize,
     /// Bytes queued or being written.
@@ -37,34 +37,34 @@ pub struct Stats {
 }
 
 pub(super) struct Counters {
-    frames: AtomicU64,
-    records: AtomicU64,
-    bytes: AtomicU64,
+    frames_written: AtomicU64,
+    records_written: AtomicU64,
+    bytes_written: AtomicU64,
     entries_relocated: AtomicU64,
     entries_reread: AtomicU64,
     sync_latency: Histogram,
-    segments: AtomicU64,
+    segment_count: AtomicU64,
 }
 
 impl Default for Counters {
     fn default() -> Counters {
         Counters {
-            frames: AtomicU64::default(),
-            records: AtomicU64::default(),
-            bytes: AtomicU64::default(),
+            frames_written: AtomicU64::default(),
+            records_written: AtomicU64::default(),
+            bytes_written: AtomicU64::default(),
             entries_relocated: AtomicU64::default(),
             entries_reread: AtomicU64::default(),
             sync_latency: Histogram::new(SYNC_BUCKETS),
-            segments: AtomicU64::default(),
+            segment_count: AtomicU64::default(),
         }
     }
 }
 
 impl Counters {
     pub(super) fn record_frame(&self, records: u32, bytes: usize, elapsed: Duration) {
-        self.frames.fetch_add(1, Relaxed);
-        self.records.fetch_add(records.into(), Relaxed);
-        self.bytes.fetch_add(bytes as u64, Relaxed);
+        self.frames_written.fetch_add(1, Relaxed);
+        self.records_written.fetch_add(records.into(), Relaxed);
+        self.bytes_written.fetch_add(bytes as u64, Relaxed);
         self.sync_latency.record_duration(elapsed);
     }
 
@@ -76,19 +76,19 @@ impl Counters {
         self.entries_reread.fetch_add(entries as u64, Relaxed);
     }
 
-    pub(super) fn set_segments(&self, count: usize) {
-        self.segments.store(count as u64, Relaxed);
+    pub(super) fn set_segment_count(&self, count: usize) {
+        self.segment_count.store(count as u64, Relaxed);
     }
 
     pub(super) fn stats(&self, cached_bytes: usize, queued_bytes: usize) -> Stats {
         Stats {
-            frames: self.frames.load(Relaxed),
-            records: self.records.load(Relaxed),
-            bytes: self.bytes.load(Relaxed),
+            frames_written: self.frames_written.load(Relaxed),
+            records_written: self.records_written.load(Relaxed),
+            bytes_written: self.bytes_written.load(Relaxed),
             entries_relocated: self.entries_relocated.load(Relaxed),
             entries_reread: self.entries_reread.load(Relaxed),
             sync_latency: self.sync_latency.snapshot(),
-            segments: self.segments.load(Relaxed),
+            segment_count: self.segment_count.load(Relaxed),
             cached_bytes,
             queued_bytes,
         }

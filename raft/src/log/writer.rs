@@ -59,7 +59,7 @@ impl Writer {
         resume_state: ResumeState,
     ) -> Writer {
         let ResumeState { segments, offset, next_sequence, end, written_states } = resume_state;
-        shared.counters.set_segments(segments.len());
+        shared.counters.set_segment_count(segments.len());
         let (frame_builder, is_cleaning) = (FrameBuilder::default(), false);
         Writer {
             shared,
@@ -149,12 +149,12 @@ impl Writer {
             return Ok(());
         }
         let seed = self.current_segment().checksum_seed;
-        for (shard, view) in &self.written_states {
-            self.frame_builder.add(*shard, &WalRecord::Checkpoint(view.checkpoint()), seed);
+        for (shard, written_state) in &self.written_states {
+            self.frame_builder.add(*shard, &WalRecord::Checkpoint(written_state.checkpoint()), seed);
         }
-        let (shards, bytes) = (self.written_states.len(), self.frame_builder.len());
+        let (shard_count, bytes) = (self.written_states.len(), self.frame_builder.len());
         if bytes > self.shared.options.checkpoint_bytes_max() {
-            return Err(Error::CheckpointTooLarge { shards, bytes });
+            return Err(Error::CheckpointTooLarge { shards: shard_count, bytes });
         }
         Ok(())
     }
@@ -172,8 +172,8 @@ impl Writer {
         let segment = self.pool.next_segment()?;
         self.segments.push_back(Arc::new(segment));
         self.offset = PAGE_BYTES;
-        self.shared.counters.set_segments(self.segments.len());
-        self.update_cleaning();
+        self.shared.counters.set_segment_count(self.segments.len());
+        self.update_is_cleaning();
         self.start_frame()
     }
 
@@ -242,7 +242,7 @@ impl Writer {
         });
         self.next_sequence += 1;
         self.publish_synced_frame(&segment);
-        self.pool.report_remaining(segment.size_bytes - self.offset, segment.size_bytes);
+        self.pool.report_remaining_bytes(segment.size_bytes - self.offset, segment.size_bytes);
         if self.frame_builder.may_free_segments {
             self.free_segments()?;
         }
@@ -253,16 +253,13 @@ impl Writer {
     /// Tells each shard where its entries are stored, then completes the waiters. An entry can be evicted
     /// from the cache only once its location is known.
     fn publish_synced_frame(&mut self, segment: &Arc<Segment>) {
-        for placement in self.frame_builder.pending_locations.drain(..) {
-            let location = EntryLocation {
-                segment: Arc::clone(segment),
-                offset: placement.offset,
-                bytes: placement.bytes,
-            };
-            let mut state = placement.shard.state();
-            match placement.append_id {
-                Some(append_id) => state.mark_stored(placement.index, append_id, location),
-                None => state.mark_relocated(placement.index, location),
+        for pending in self.frame_builder.pending_locations.drain(..) {
+            let location =
+                EntryLocation { segment: Arc::clone(segment), offset: pending.offset, bytes: pending.bytes };
+            let mut state = pending.shard.state();
+            match pending.append_id {
+                Some(append_id) => state.mark_stored(pending.index, append_id, location),
+                None => state.mark_relocated(pending.index, location),
             }
         }
         for waiter in self.frame_builder.waiters.drain(..) {
@@ -285,8 +282,8 @@ impl Writer {
         {
             self.pool.free(oldest)?;
         }
-        self.shared.counters.set_segments(self.segments.len());
-        self.update_cleaning();
+        self.shared.counters.set_segment_count(self.segments.len());
+        self.update_is_cleaning();
         Ok(())
     }
 }
@@ -309,7 +306,7 @@ mod tests {
     use crate::log::{Options, WriteMode};
 
     #[test]
-    fn frame_in_last_quarter_bypasses_allocator_throttle() {
+    fn segment_allocation_is_unthrottled_once_current_segment_is_three_quarters_full() {
         let disk = SimDisk::new();
         let mut allocator = test_allocator(&disk);
         let (throttle, marker) = (

@@ -162,44 +162,48 @@ mod tests {
         Entry { log_id, payload: EntryPayload::Blank }
     }
 
-    fn spans(view: &WrittenShardState) -> Vec<(u64, u64, u64, u64)> {
-        view.spans.iter().map(|span| (span.segment, span.first_index, span.next_index, span.bytes)).collect()
+    fn spans(state: &WrittenShardState) -> Vec<(u64, u64, u64, u64)> {
+        state.spans.iter().map(|span| (span.segment, span.first_index, span.next_index, span.bytes)).collect()
     }
 
     #[test]
     fn relocation_moves_entries_between_spans() {
-        let mut view = WrittenShardState::default();
+        let mut state = WrittenShardState::default();
         for index in 0..6 {
-            view.apply(&WalRecord::Append(entry(index)), 1 + index / 3, 10).expect("entries are contiguous");
+            state.apply(&WalRecord::Append(entry(index)), 1 + index / 3, 10).expect("entries are contiguous");
         }
-        assert_eq!(spans(&view), [(1, 0, 3, 30), (2, 3, 6, 30)]);
-        view.apply(&WalRecord::Relocated(entry(0)), 5, 10).expect("entry is in the log");
-        view.apply(&WalRecord::Relocated(entry(1)), 5, 10).expect("entry is in the log");
-        assert_eq!(spans(&view), [(5, 0, 2, 20), (1, 2, 3, 10), (2, 3, 6, 30)]);
-        view.apply(&WalRecord::Relocated(entry(2)), 6, 10).expect("entry is in the log");
-        view.apply(&WalRecord::Relocated(entry(4)), 6, 10).expect("entry is in the log");
-        assert_eq!(spans(&view), [(5, 0, 2, 20), (6, 2, 3, 10), (2, 3, 4, 10), (6, 4, 5, 10), (2, 5, 6, 10)]);
-        assert_eq!(view.oldest_segment(), Some(2));
+        assert_eq!(spans(&state), [(1, 0, 3, 30), (2, 3, 6, 30)]);
+        state.apply(&WalRecord::Relocated(entry(0)), 5, 10).expect("entry is in the log");
+        state.apply(&WalRecord::Relocated(entry(1)), 5, 10).expect("entry is in the log");
+        assert_eq!(spans(&state), [(5, 0, 2, 20), (1, 2, 3, 10), (2, 3, 6, 30)]);
+        state.apply(&WalRecord::Relocated(entry(2)), 6, 10).expect("entry is in the log");
+        state.apply(&WalRecord::Relocated(entry(4)), 6, 10).expect("entry is in the log");
+        assert_eq!(
+            spans(&state),
+            [(5, 0, 2, 20), (6, 2, 3, 10), (2, 3, 4, 10), (6, 4, 5, 10), (2, 5, 6, 10)]
+        );
+        assert_eq!(state.oldest_segment(), Some(2));
     }
 
     #[test]
     fn purge_and_truncation_release_segments() {
-        let mut view = WrittenShardState::default();
+        let mut state = WrittenShardState::default();
         for index in 0..9 {
-            view.apply(&WalRecord::Append(entry(index)), 1 + index / 3, 10).expect("entries are contiguous");
+            state.apply(&WalRecord::Append(entry(index)), 1 + index / 3, 10).expect("entries are contiguous");
         }
-        view.apply(&WalRecord::Purge(entry(3).log_id), 4, 10).expect("a purge always applies");
-        view.apply(&WalRecord::TruncateAfter(Some(entry(6).log_id)), 4, 10)
+        state.apply(&WalRecord::Purge(entry(3).log_id), 4, 10).expect("a purge always applies");
+        state
+            .apply(&WalRecord::TruncateAfter(Some(entry(6).log_id)), 4, 10)
             .expect("a truncation always applies");
-        assert_eq!(spans(&view), [(2, 4, 6, 20), (3, 6, 7, 10)]);
-        view.apply(&WalRecord::TruncateAfter(None), 4, 10).expect("a truncation always applies");
-        assert_eq!((spans(&view), view.oldest_segment()), (vec![], None));
+        assert_eq!(spans(&state), [(2, 4, 6, 20), (3, 6, 7, 10)]);
+        state.apply(&WalRecord::TruncateAfter(None), 4, 10).expect("a truncation always applies");
+        assert_eq!((spans(&state), state.oldest_segment()), (vec![], None));
     }
 
     #[test]
     fn relocating_unknown_entry_fails() {
-        let mut view = WrittenShardState::default();
-        view.apply(&WalRecord::Append(entry(0)), 1, 10).expect("entries are contiguous");
-        assert!(view.apply(&WalRecord::Relocated(entry(1)), 2, 10).is_err());
+        let mut state = WrittenShardState::default();
+        state.apply(&WalRecord::Append(entry(0)), 1, 10).expect("entries are contiguous");
+        assert!(state.apply(&WalRecord::Relocated(entry(1)), 2, 10).is_err());
     }
 }

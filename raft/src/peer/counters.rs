@@ -18,7 +18,7 @@ pub enum Direction {
 
 /// Monotonic counters for either the outgoing or the incoming connections of a node.
 #[derive(Debug)]
-pub struct Counters {
+pub struct TrafficCounters {
     bytes: [AtomicU64; 2],
     frames: [[AtomicU64; FRAME_KINDS_MAX]; 2],
     calls: [AtomicU64; CALL_KINDS_MAX],
@@ -29,12 +29,12 @@ pub struct Counters {
     pub(crate) refusals: AtomicU64,
 }
 
-impl Default for Counters {
+impl Default for TrafficCounters {
     fn default() -> Self {
         Self {
             bytes: Default::default(),
-            frames: std::array::from_fn(|_| zeroes()),
-            calls: zeroes(),
+            frames: std::array::from_fn(|_| zeroed_counters()),
+            calls: zeroed_counters(),
             connects: AtomicU64::new(0),
             disconnects: AtomicU64::new(0),
             connect_failures: AtomicU64::new(0),
@@ -44,11 +44,11 @@ impl Default for Counters {
     }
 }
 
-fn zeroes<const N: usize>() -> [AtomicU64; N] {
+fn zeroed_counters<const N: usize>() -> [AtomicU64; N] {
     std::array::from_fn(|_| AtomicU64::new(0))
 }
 
-impl Counters {
+impl TrafficCounters {
     /// Returns the bytes transferred, including frame headers but not TLS overhead.
     pub fn bytes(&self, direction: Direction) -> u64 {
         self.bytes[direction as usize].load(Ordering::Relaxed)

@@ -15,7 +15,7 @@ pub(crate) struct LogLimiter {
 #[derive(Debug, Default)]
 struct State {
     logged_at: Option<Instant>,
-    suppressed: u64,
+    suppressed_count: u64,
 }
 
 impl LogLimiter {
@@ -30,11 +30,11 @@ impl LogLimiter {
         let now = Instant::now();
         let is_due = state.logged_at.is_none_or(|logged_at| now.duration_since(logged_at) >= self.interval);
         if !is_due {
-            state.suppressed += 1;
+            state.suppressed_count += 1;
             return None;
         }
         state.logged_at = Some(now);
-        Some(std::mem::take(&mut state.suppressed))
+        Some(std::mem::take(&mut state.suppressed_count))
     }
 
     /// Allows the next message regardless of the interval.

@@ -27,7 +27,7 @@ pub mod tls;
 mod transport;
 pub(crate) mod wire;
 
-pub use counters::{Counters, Direction};
+pub use counters::{Direction, TrafficCounters};
 pub use error::{Error, Refusal};
 pub use incoming::{CallResponder, IncomingCall, PeerRequestHandler, Server};
 pub use options::Options;
@@ -36,7 +36,7 @@ pub use registry::{PeerRegistry, RecordReplacementError, RegistryReadError};
 pub use snapshot::{SnapshotSink, SnapshotSource};
 pub use stream::FrameKind;
 pub use tls::{Credentials, Tls};
-pub use transport::{Listener, SplitStream, Tcp, Transport};
+pub use transport::{Listener, SplitStream, TcpTransport, Transport};
 
 /// Identifies the kind of an application-level RPC (a "call"). The application defines the values, and this
 /// module only carries them.

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{PeerRegistry, Tcp, Tls, Transport};
+use super::{PeerRegistry, TcpTransport, Tls, Transport};
 use crate::types::NodeId;
 
 /// Size limits must be the same on all nodes of a cluster.
 #[derive(Debug, Clone)]
 pub struct Options {
     /// Cluster name, at most 256 bytes. Peers from a different cluster are rejected.
-    pub cluster: String,
+    pub cluster_name: String,
     pub node: NodeId,
     /// Records which data directory each peer uses, to reject a peer that has lost its data.
     pub registry: PeerRegistry,
@@ -62,10 +62,10 @@ impl Options {
     pub fn new(cluster: impl Into<String>, node: NodeId) -> Self {
         const MIB: usize = 1 << 20;
         Self {
-            cluster: cluster.into(),
+            cluster_name: cluster.into(),
             node,
             registry: PeerRegistry::in_memory(node),
-            transport: Arc::new(Tcp),
+            transport: Arc::new(TcpTransport),
             tls: None,
             frame_bytes_max: 8 * MIB,
             connect_timeout: Duration::from_secs(1),

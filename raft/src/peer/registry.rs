@@ -95,7 +95,7 @@ pub enum RecordReplacementError {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("{0}; this file records the data directory of each peer: {remedy}", remedy = crate::remedy::FOR_CORRUPT_FILES)]
+#[error("{0}; this file records the data directory of each peer: {remedy}", remedy = crate::operator_advice::CORRUPT_FILES_ADVICE)]
 pub struct RegistryReadError(#[from] atomic_file::Error);
 
 impl PeerRegistry {
@@ -329,14 +329,14 @@ mod tests {
     /// new node first. In every interleaving, only the replacement that the new node accepts may be recorded
     /// anywhere.
     #[tokio::test]
-    async fn race_for_one_new_node_has_one_winner() {
-        for order in 0_u32..1 << 6 {
+    async fn only_one_concurrent_replacement_gets_the_same_new_node() {
+        for interleaving in 0_u32..1 << 6 {
             let nodes = [1, 2, 3, 4].map(|node| (node, PeerRegistry::in_memory(node)));
             let registry_of =
                 |node: NodeId| &nodes.iter().find(|(id, _)| *id == node).expect("one of four").1;
             let mut replacements = [((1, 4), vec![4, 2, 3]), ((2, 4), vec![4, 1, 3])];
             for turn in 0..6 {
-                let ((old, new), members) = &mut replacements[usize::from(order & 1 << turn != 0)];
+                let ((old, new), members) = &mut replacements[usize::from(interleaving & 1 << turn != 0)];
                 if !members.is_empty()
                     && registry_of(members.remove(0))
                         .record_replacement(replacement_start_update(*old, *new))
@@ -351,8 +351,8 @@ mod tests {
             });
             let viable =
                 [(1, 4), (2, 4)].into_iter().filter(|&(old, new)| merged.nodes_to_remove(old, new).is_ok());
-            assert_eq!(viable.count(), 1, "{order:06b}: {merged:?}");
-            assert_eq!(merged.len(), 1, "{order:06b}: {merged:?}");
+            assert_eq!(viable.count(), 1, "{interleaving:06b}: {merged:?}");
+            assert_eq!(merged.len(), 1, "{interleaving:06b}: {merged:?}");
         }
     }
 

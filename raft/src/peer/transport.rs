@@ -30,9 +30,9 @@ pub trait Listener: Send + 'static {
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Tcp;
+pub struct TcpTransport;
 
-impl Transport for Tcp {
+impl Transport for TcpTransport {
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<SplitStream>> {
         Box::pin(async move { split_stream(TcpStream::connect(address).await?) })
     }

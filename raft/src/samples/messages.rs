@@ -130,7 +130,7 @@ fn append_responses() -> impl Iterator<Item = FrameSample> {
 }
 
 fn vote_samples() -> [FrameSample; 4] {
-    let request = |last| VoteRequest::<RaftTypes>::new(Vote::new(7, 8), last);
+    let request = |last_log_id| VoteRequest::<RaftTypes>::new(Vote::new(7, 8), last_log_id);
     let transfer_vote = VoteRequest { leadership_transfer: true, ..request(Some(log_id(1, 2, 3))) };
     let granted = VoteResponse::<RaftTypes>::new(committed_vote(9, 1), Some(log_id(1, 2, 3)), true);
     let denied = VoteResponse::<RaftTypes>::new(Vote::new(9, 1), None, false);
@@ -178,8 +178,8 @@ fn snapshot_messages() -> Vec<FrameSample> {
     let encode_chunk = |chunk: &SnapshotChunk| wire::encode_chunk(chunk.clone());
     let decode_chunk = |bytes: &Bytes| wire::decode_chunk(bytes.clone()).unwrap();
     vec![
-        snapshot_begin("snapshot: begin", snapshot_meta()),
-        snapshot_begin("snapshot: begin, of nothing", SnapshotMeta::default()),
+        snapshot_begin_sample("snapshot: begin", snapshot_meta()),
+        snapshot_begin_sample("snapshot: begin, of nothing", SnapshotMeta::default()),
         FrameSample::new(FrameKind::SnapshotChunk, "snapshot: piece", chunk, encode_chunk, decode_chunk),
         FrameSample::response("answer to a beginning or a piece", ()),
         FrameSample::with_codec(FrameKind::SnapshotEnd, "snapshot: end", 7_u64),
@@ -188,7 +188,7 @@ fn snapshot_messages() -> Vec<FrameSample> {
     ]
 }
 
-fn snapshot_begin(name: &'static str, meta: SnapshotMeta) -> FrameSample {
+fn snapshot_begin_sample(name: &'static str, meta: SnapshotMeta) -> FrameSample {
     let vote = committed_vote(5, 1);
     let encode = move |meta: &SnapshotMeta| wire::encode(&SnapshotBegin::new(vote, meta));
     let decode = move |bytes: &Bytes| {

@@ -1,5 +1,5 @@
 //! Reads and verifies complete snapshot files. A file stores its content (the state machine's data) in
-//! checksummed chunks; see [`layout`].
+//! checksummed chunks; see [`file_format`].
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use bytes::{Bytes, BytesMut};
 use primitives::ShardId;
 
 use super::error::Error;
-use super::layout::{self, CHECKSUM_BYTES, CHUNK_BYTES, FOOTER_BYTES, HEADER_PREFIX_BYTES, LayoutError};
+use super::file_format::{self, CHECKSUM_BYTES, CHUNK_BYTES, FOOTER_BYTES, HEADER_PREFIX_BYTES, LayoutError};
 use crate::disk::{Disk, File};
 use crate::types::SnapshotMeta;
 
@@ -73,7 +73,7 @@ impl SnapshotFile {
 
     /// Returns the file size in bytes, including the header, checksums and footer.
     pub fn file_bytes(&self) -> u64 {
-        let stored = layout::stored_bytes(self.len()).expect("stored size fits in u64");
+        let stored = file_format::stored_bytes(self.len()).expect("stored size fits in u64");
         self.inner.chunks_offset + stored + FOOTER_BYTES as u64
     }
 
@@ -120,13 +120,13 @@ impl SnapshotFileInner {
         };
         let mut prefix = [0; HEADER_PREFIX_BYTES];
         read(0, &mut prefix)?;
-        let header_bytes = layout::header_bytes(&prefix).map_err(invalid(0))?;
+        let header_bytes = file_format::header_bytes(&prefix).map_err(invalid(0))?;
         if header_bytes as u64 > file_len {
             return Err(corrupt(0, "header length exceeds the file size"));
         }
         let mut header = vec![0; header_bytes];
         read(0, &mut header)?;
-        let (file_shard, meta, header_crc) = layout::decode_header(&header).map_err(invalid(0))?;
+        let (file_shard, meta, header_crc) = file_format::decode_header(&header).map_err(invalid(0))?;
         if file_shard != shard {
             return Err(corrupt(12, "snapshot of another shard"));
         }
@@ -135,8 +135,8 @@ impl SnapshotFileInner {
         let mut footer = [0; FOOTER_BYTES];
         read(footer_offset, &mut footer)?;
         let (content_bytes, _) =
-            layout::decode_footer(header_crc, &footer).map_err(invalid(footer_offset))?;
-        if layout::stored_bytes(content_bytes) != Some(footer_offset - chunks_offset) {
+            file_format::decode_footer(header_crc, &footer).map_err(invalid(footer_offset))?;
+        if file_format::stored_bytes(content_bytes) != Some(footer_offset - chunks_offset) {
             return Err(corrupt(footer_offset, "file size does not match the footer"));
         }
         Ok(SnapshotFileInner { file, path: path.to_owned(), meta, header_crc, chunks_offset, content_bytes })
@@ -148,11 +148,11 @@ impl SnapshotFileInner {
             let (_, checksum) = self.read_chunk(number)?;
             total_crc = crc32c::crc32c_append(total_crc, &checksum);
         }
-        let footer_offset =
-            self.chunks_offset + layout::stored_bytes(self.content_bytes).expect("stored size fits in u64");
+        let footer_offset = self.chunks_offset
+            + file_format::stored_bytes(self.content_bytes).expect("stored size fits in u64");
         let mut footer = [0; FOOTER_BYTES];
         self.file.read_at(footer_offset, &mut footer).map_err(Error::io("read", &self.path))?;
-        match layout::decode_footer(self.header_crc, &footer) {
+        match file_format::decode_footer(self.header_crc, &footer) {
             Ok((_, expected)) if expected == total_crc => Ok(()),
             Ok(_) => Err(self.corruption_error(footer_offset, "total checksum mismatch")),
             Err(error) => Err(from_layout_error(&self.path, footer_offset, error)),
@@ -163,12 +163,12 @@ impl SnapshotFileInner {
     fn read_chunk(&self, number: u64) -> Result<(Bytes, [u8; CHECKSUM_BYTES]), Error> {
         let remaining = self.content_bytes - number * CHUNK_BYTES as u64;
         let len = usize::try_from(remaining).unwrap_or(usize::MAX).min(CHUNK_BYTES);
-        let offset = self.chunks_offset + layout::chunk_offset(number);
+        let offset = self.chunks_offset + file_format::chunk_offset(number);
         let mut bytes = vec![0; len + CHECKSUM_BYTES];
         self.file.read_at(offset, &mut bytes).map_err(Error::io("read", &self.path))?;
         let mut content = Bytes::from(bytes);
         let stored_checksum = content.split_off(len);
-        let checksum = layout::chunk_checksum(self.header_crc, number, &content).to_le_bytes();
+        let checksum = file_format::chunk_checksum(self.header_crc, number, &content).to_le_bytes();
         if stored_checksum != checksum[..] {
             return Err(self.corruption_error(offset, "chunk checksum mismatch"));
         }
@@ -184,7 +184,7 @@ fn from_layout_error(path: &Path, offset: u64, error: LayoutError) -> Error {
     let path = path.to_owned();
     match error {
         LayoutError::UnknownFormat(found) => {
-            Error::UnknownFormat { path, found, supported: layout::FORMAT_VERSION }
+            Error::UnknownFormat { path, found, supported: file_format::FORMAT_VERSION }
         }
         LayoutError::Corrupt(reason) => Error::Corrupt { path, offset, reason: reason.to_owned() },
     }

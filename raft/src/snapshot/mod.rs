@@ -6,7 +6,7 @@
 mod directory;
 mod error;
 mod file;
-mod layout;
+mod file_format;
 mod store;
 mod writer;
 

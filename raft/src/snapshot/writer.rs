@@ -8,7 +8,7 @@ use primitives::ShardId;
 use super::directory::SnapshotDirectory;
 use super::error::Error;
 use super::file::{SnapshotFile, SnapshotFileInner};
-use super::layout::{self, CHUNK_BYTES};
+use super::file_format::{self, CHUNK_BYTES};
 use crate::disk::File;
 use crate::io_throttle;
 use crate::types::SnapshotMeta;
@@ -49,7 +49,7 @@ impl SnapshotWriter {
         meta: SnapshotMeta,
     ) -> Result<SnapshotWriter, Error> {
         let (file, temp_path) = directory.create_temp(shard)?;
-        let (mut buffer, header_crc) = layout::encode_header(shard, &meta);
+        let (mut buffer, header_crc) = file_format::encode_header(shard, &meta);
         let chunks_offset = buffer.len() as u64;
         buffer.reserve(FLUSH_THRESHOLD_BYTES + CHUNK_BYTES);
         Ok(SnapshotWriter {
@@ -62,7 +62,7 @@ impl SnapshotWriter {
             chunks_offset,
             written_bytes: 0,
             buffer,
-            chunk_crc: layout::chunk_checksum(header_crc, 0, &[]),
+            chunk_crc: file_format::chunk_checksum(header_crc, 0, &[]),
             total_crc: header_crc,
             content_bytes: 0,
             unsynced_bytes: 0,
@@ -116,7 +116,7 @@ impl SnapshotWriter {
         if self.bytes_in_chunk() > 0 {
             self.finish_chunk();
         }
-        self.buffer.extend(layout::encode_footer(self.header_crc, self.content_bytes, self.total_crc));
+        self.buffer.extend(file_format::encode_footer(self.header_crc, self.content_bytes, self.total_crc));
         self.write_at(self.written_bytes, &self.buffer)?;
         self.file.sync().map_err(Error::sync(&self.temp_path))?;
         let inner = SnapshotFileInner {
@@ -140,7 +140,7 @@ impl SnapshotWriter {
         self.buffer.extend(checksum);
         self.total_crc = crc32c::crc32c_append(self.total_crc, &checksum);
         let next_chunk_number = self.content_bytes.div_ceil(CHUNK_BYTES as u64);
-        self.chunk_crc = layout::chunk_checksum(self.header_crc, next_chunk_number, &[]);
+        self.chunk_crc = file_format::chunk_checksum(self.header_crc, next_chunk_number, &[]);
     }
 
     /// Writes buffered data in multiples of 64 KiB and keeps the remainder. Calling this often lowers

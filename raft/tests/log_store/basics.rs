@@ -63,13 +63,13 @@ async fn appends_during_sync_share_next_frame() {
             start_append(&mut shard_log(&log, number), entries(1, first..first + 2, 10)).await.unwrap(),
         );
     }
-    let before = (disk.write_count(), log.stats().frames);
+    let before = (disk.write_count(), log.stats().frames_written);
     drop(stall);
     for synced in waiting {
         synced.await.unwrap().unwrap();
     }
-    let frames = log.stats().frames - before.1;
-    assert!(frames <= 2, "20 concurrent appends should need at most 2 frames, got {frames}");
+    let frame_count = log.stats().frames_written - before.1;
+    assert!(frame_count <= 2, "20 concurrent appends should need at most 2 frames, got {frame_count}");
     log.close().await;
 }
 
@@ -77,12 +77,12 @@ async fn appends_during_sync_share_next_frame() {
 async fn frame_costs_one_write_and_one_sync() {
     let (disk, log, mut shard1) = new_log(small_log_options(WriteMode::Caller));
     append_and_sync(&mut shard1, entries(1, 0..1, 10)).await.unwrap();
-    let (writes, syncs, frames) = (disk.write_count(), disk.sync_count(), log.stats().frames);
+    let (writes, syncs, frames) = (disk.write_count(), disk.sync_count(), log.stats().frames_written);
     for index in 1..6 {
         append_and_sync(&mut shard1, entries(1, index..index + 1, 10)).await.unwrap();
     }
     assert_eq!(
-        (disk.write_count() - writes, disk.sync_count() - syncs, log.stats().frames - frames),
+        (disk.write_count() - writes, disk.sync_count() - syncs, log.stats().frames_written - frames),
         (5, 5, 5)
     );
 }
@@ -102,7 +102,7 @@ async fn commit_index_is_written_with_next_record() {
 }
 
 #[tokio::test]
-async fn replacement_is_not_confused_with_truncated_queued_entry() {
+async fn entries_appended_during_truncation_replace_truncated_entries() {
     let (disk, _log, mut shard1) =
         new_log(Options { cache_bytes: 0, ..small_log_options(WriteMode::Threads) });
     append_and_sync(&mut shard1, entries(1, 0..1, 100)).await.unwrap();

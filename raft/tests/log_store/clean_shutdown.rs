@@ -17,7 +17,7 @@ fn has_marker(disk: &SimDisk) -> bool {
     disk.files().contains(&marker_path())
 }
 
-async fn closed_log_disk() -> SimDisk {
+async fn disk_with_closed_log() -> SimDisk {
     let (disk, log) = log_with_several_segments().await;
     assert!(!has_marker(&disk));
     log.close().await;
@@ -47,7 +47,7 @@ async fn entry_count(log: &Log) -> usize {
 #[tokio::test]
 async fn marker_exists_only_between_clean_shutdown_and_reopen() {
     for write_mode in [WriteMode::Threads, WriteMode::Caller] {
-        let disk = closed_log_disk().await;
+        let disk = disk_with_closed_log().await;
         let log = open_log(&disk, write_mode).unwrap();
         assert_eq!(entry_count(&log).await, 40);
         assert!(!has_marker(&disk));
@@ -73,10 +73,10 @@ async fn empty_log_writes_no_marker() {
 
 #[tokio::test]
 async fn lost_page_in_last_frame_is_reported() {
-    let (segment, start, len) = last_frame(&closed_log_disk().await);
+    let (segment, start, len) = last_frame(&disk_with_closed_log().await);
     assert!(len > PAGE_BYTES);
     for page in (start..start + len).step_by(PAGE_BYTES) {
-        let disk = closed_log_disk().await;
+        let disk = disk_with_closed_log().await;
         overwrite(&disk, &segment, page, &[0; PAGE_BYTES]);
         let error = expect_open_error(&disk);
         let Error::Corrupt { path, offset, reason } = &error else { panic!("{error}") };
@@ -89,8 +89,8 @@ async fn lost_page_in_last_frame_is_reported() {
 }
 
 #[tokio::test]
-async fn missing_last_segment_fails_open() {
-    let disk = closed_log_disk().await;
+async fn open_fails_if_last_segment_is_missing() {
+    let disk = disk_with_closed_log().await;
     let (last_segment, ..) = last_frame(&disk);
     for segment in segment_paths(&disk).into_iter().filter(|segment| *segment >= last_segment) {
         disk.remove(&segment).unwrap();
@@ -107,9 +107,9 @@ async fn missing_last_segment_fails_open() {
 
 /// Simulates an older release of the server, which appends to the log without removing the marker.
 #[tokio::test]
-async fn frames_after_marker_fail_open() {
+async fn open_fails_if_frames_follow_marked_end() {
     for is_torn in [false, true] {
-        let disk = closed_log_disk().await;
+        let disk = disk_with_closed_log().await;
         let (segment, start, len) = last_frame(&disk);
         let marker_bytes = disk.contents(&marker_path());
         let log = open_log(&disk, WriteMode::Caller).unwrap();
@@ -130,7 +130,7 @@ async fn frames_after_marker_fail_open() {
 
 #[tokio::test]
 async fn corrupt_or_truncated_marker_is_detected() {
-    let disk = closed_log_disk().await;
+    let disk = disk_with_closed_log().await;
     let len = disk.contents(&marker_path()).len();
     for bit in 0..len * 8 {
         disk.flip_bit(&marker_path(), bit / 8, u8::try_from(bit % 8).unwrap());
@@ -172,7 +172,7 @@ async fn crash_after_reopen_leaves_no_stale_marker() {
     let mut written = 0;
     for operations in 0..20 {
         for seed in 0..8 {
-            let disk = closed_log_disk().await;
+            let disk = disk_with_closed_log().await;
             disk.cut_power_after(operations);
             let mut expected = 40;
             if let Ok(log) = open_log(&disk, WriteMode::Caller) {

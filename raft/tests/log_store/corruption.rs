@@ -7,7 +7,7 @@ use raft::log::{Error, Options, WriteMode};
 
 use crate::support::*;
 
-async fn killed_log_disk() -> SimDisk {
+async fn disk_after_process_kill() -> SimDisk {
     let (disk, log) = log_with_several_segments().await;
     disk.kill();
     drop(log);
@@ -21,7 +21,7 @@ async fn recovered_entry_count(disk: &SimDisk) -> usize {
 
 #[tokio::test]
 async fn bit_flip_before_last_frame_is_reported() {
-    let intact = killed_log_disk().await;
+    let intact = disk_after_process_kill().await;
     let segments = segment_paths(&intact);
     let mut rng = SeededRng(1);
     for (index, segment) in segments.iter().enumerate() {
@@ -34,7 +34,7 @@ async fn bit_flip_before_last_frame_is_reported() {
                 start + usize::try_from(rng.next_below(len as u64)).unwrap(),
                 start + len - 1,
             ] {
-                let disk = killed_log_disk().await;
+                let disk = disk_after_process_kill().await;
                 disk.flip_bit(segment, offset, 3);
                 let error = open_log(&disk, WriteMode::Caller)
                     .err()
@@ -54,12 +54,12 @@ async fn bit_flip_before_last_frame_is_reported() {
 
 #[tokio::test]
 async fn corrupt_last_frame_is_discarded() {
-    let intact = killed_log_disk().await;
+    let intact = disk_after_process_kill().await;
     let segments = segment_paths(&intact);
     let segment = segments.last().unwrap();
     let (start, len) = *frame_positions(&intact, segment).last().unwrap();
     for offset in [start, start + 5, start + 31, start + 32, start + 4097, start + len - 1] {
-        let disk = killed_log_disk().await;
+        let disk = disk_after_process_kill().await;
         disk.flip_bit(segment, offset, 0);
         assert_eq!(recovered_entry_count(&disk).await, 39, "{offset}");
         // The next append overwrites the damaged frame. The new frame must survive when the log is reopened.
@@ -71,10 +71,10 @@ async fn corrupt_last_frame_is_discarded() {
 }
 
 #[tokio::test]
-async fn missing_segment_fails_open() {
-    let segments = segment_paths(&killed_log_disk().await);
+async fn opening_fails_if_a_segment_is_missing() {
+    let segments = segment_paths(&disk_after_process_kill().await);
     for (index, missing) in segments.iter().enumerate() {
-        let disk = killed_log_disk().await;
+        let disk = disk_after_process_kill().await;
         disk.remove(missing).unwrap();
         let error = open_log(&disk, WriteMode::Caller).err().unwrap_or_else(|| panic!("{missing:?}"));
         match (&error, index) {
@@ -91,7 +91,7 @@ async fn missing_segment_fails_open() {
 async fn high_water_mark_survives_one_corrupt_slot_but_not_two() {
     let high_water_mark = log_dir().join("made");
     for corrupt_slots in [&[0][..], &[PAGE_BYTES][..], &[0, PAGE_BYTES][..]] {
-        let disk = killed_log_disk().await;
+        let disk = disk_after_process_kill().await;
         corrupt_slots.iter().for_each(|slot| disk.flip_bit(&high_water_mark, slot + 9, 1));
         match open_log(&disk, WriteMode::Caller) {
             Ok(log) => {
@@ -114,10 +114,10 @@ async fn high_water_mark_survives_one_corrupt_slot_but_not_two() {
 }
 
 #[tokio::test]
-async fn truncated_segment_fails_open() {
-    let segments = segment_paths(&killed_log_disk().await);
+async fn opening_fails_if_a_segment_is_truncated() {
+    let segments = segment_paths(&disk_after_process_kill().await);
     for len in [0, 100, PAGE_BYTES, SEGMENT_BYTES as usize - PAGE_BYTES] {
-        let disk = killed_log_disk().await;
+        let disk = disk_after_process_kill().await;
         disk.truncate(&segments[1], len);
         let error = expect_open_error(&disk);
         assert!(matches!(&error, Error::Corrupt { path, .. } if *path == segments[1]), "{error}");
@@ -125,8 +125,8 @@ async fn truncated_segment_fails_open() {
 }
 
 #[tokio::test]
-async fn renamed_segment_fails_open() {
-    let disk = killed_log_disk().await;
+async fn opening_fails_if_a_segment_is_renamed() {
+    let disk = disk_after_process_kill().await;
     let segments = segment_paths(&disk);
     disk.rename(&segments[1], &segments[2]).unwrap();
     disk.rename(&segments[0], &segments[1]).unwrap();
@@ -136,7 +136,7 @@ async fn renamed_segment_fails_open() {
 }
 
 #[tokio::test]
-async fn entry_corrupted_at_runtime_fails_read() {
+async fn reading_fails_if_an_entry_is_corrupted_while_the_log_is_open() {
     let (disk, _log, mut shard1) =
         new_log(Options { cache_bytes: 0, ..small_log_options(WriteMode::Caller) });
     append_and_sync(&mut shard1, entries(1, 0..3, 1000)).await.unwrap();

@@ -117,7 +117,7 @@ struct Coverage {
     entries_relocated: u64,
     entries_reread: u64,
     /// Number of times that the log's first segment was found to have been freed.
-    segments_freed: usize,
+    first_segment_freed_count: usize,
 }
 
 impl CrashTestRun {
@@ -151,7 +151,7 @@ impl CrashTestRun {
         self.coverage.entries_reread += stats.entries_reread;
         self.coverage.fatal_errors = self.fatal_errors.messages().len();
         let first = segment_paths(&self.disk).first().cloned();
-        self.coverage.segments_freed +=
+        self.coverage.first_segment_freed_count +=
             usize::from(first.is_some_and(|first| !first.ends_with(FIRST_SEGMENT)));
     }
 
@@ -163,28 +163,28 @@ impl CrashTestRun {
             self.disk.crash(self.rng.next_below(u64::MAX));
         }
         let log = open_log_with_options(&self.disk, self.options()).map_err(|error| error.to_string())?;
-        for number in 0..SHARD_COUNT {
+        for shard_id in 0..SHARD_COUNT {
             let recovered =
-                read_state(&mut shard_log(&log, number)).await.map_err(|error| error.to_string())?;
-            let accepted = self.shards.entry(number).or_default().check_recovered(recovered);
-            accepted.map_err(|reason| format!("shard {number}: {reason}"))?;
+                read_state(&mut shard_log(&log, shard_id)).await.map_err(|error| error.to_string())?;
+            let accepted = self.shards.entry(shard_id).or_default().check_recovered(recovered);
+            accepted.map_err(|reason| format!("shard {shard_id}: {reason}"))?;
         }
         Ok(log)
     }
 
     /// Runs a random number of random operations, stopping early if the log fails.
     async fn run_operations(&mut self, log: &Log) {
-        let operations = 5 + self.rng.next_below(60);
-        for _ in 0..operations {
-            let number = u16::try_from(self.rng.next_below(u64::from(SHARD_COUNT))).unwrap();
-            if self.random_operation(number, &mut shard_log(log, number)).await.is_err() {
+        let operation_count = 5 + self.rng.next_below(60);
+        for _ in 0..operation_count {
+            let shard_id = u16::try_from(self.rng.next_below(u64::from(SHARD_COUNT))).unwrap();
+            if self.run_random_operation(shard_id, &mut shard_log(log, shard_id)).await.is_err() {
                 return;
             }
         }
     }
 
-    async fn random_operation(&mut self, number: u16, log: &mut ShardLog) -> io::Result<()> {
-        let history = self.shards.entry(number).or_default();
+    async fn run_random_operation(&mut self, shard_id: u16, log: &mut ShardLog) -> io::Result<()> {
+        let history = self.shards.entry(shard_id).or_default();
         let state = history.current();
         match self.rng.next_below(12) {
             0 => {
@@ -219,13 +219,13 @@ impl CrashTestRun {
                 self.term += 1;
                 log.truncate_after(None).await?;
             }
-            _ => self.append(number, log).await?,
+            _ => self.append(shard_id, log).await?,
         }
         Ok(())
     }
 
-    async fn append(&mut self, number: u16, log: &mut ShardLog) -> io::Result<()> {
-        let history = self.shards.entry(number).or_default();
+    async fn append(&mut self, shard_id: u16, log: &mut ShardLog) -> io::Result<()> {
+        let history = self.shards.entry(shard_id).or_default();
         let next_index = history.current().next_index();
         let count = 1 + self.rng.next_below(6);
         let bytes = usize::try_from(self.rng.next_below(4000)).unwrap();
@@ -320,15 +320,16 @@ async fn run_seeds(seeds: std::ops::Range<u64>, write_mode: WriteMode) {
         total.power_cuts += coverage.power_cuts;
         total.entries_relocated += coverage.entries_relocated;
         total.entries_reread += coverage.entries_reread;
-        total.segments_freed += coverage.segments_freed;
+        total.first_segment_freed_count += coverage.first_segment_freed_count;
     }
-    let Coverage { fatal_errors, power_cuts, entries_relocated, entries_reread, segments_freed } = total;
+    let Coverage { fatal_errors, power_cuts, entries_relocated, entries_reread, first_segment_freed_count } =
+        total;
     assert!(
         fatal_errors > 0
             && power_cuts > 0
             && entries_relocated > 0
             && entries_reread > 0
-            && segments_freed > 0,
+            && first_segment_freed_count > 0,
         "{total:?}"
     );
 }

@@ -15,20 +15,20 @@ fn data_dir_path() -> &'static Path {
 }
 
 fn owner(cluster: &str, node: u64) -> DataDirOwner {
-    DataDirOwner { cluster: cluster.to_owned(), node, shards: 3 }
+    DataDirOwner { cluster: cluster.to_owned(), node, shard_count: 3 }
 }
 
 #[test]
 fn shard_count_mismatch_is_rejected() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
     DataDir::open(&disk, data_dir_path(), &owner("shop", 3)).unwrap();
-    let other = DataDirOwner { shards: 4, ..owner("shop", 3) };
+    let other = DataDirOwner { shard_count: 4, ..owner("shop", 3) };
     let message = DataDir::open(&disk, data_dir_path(), &other).err().unwrap().to_string();
     assert!(message.contains("with 3 shards") && message.contains("with 4 shards"), "{message}");
 }
 
 #[test]
-fn owner_and_instance_persist() {
+fn reopening_keeps_instance_id_and_rejects_other_owners() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
     let created = DataDir::open(&disk, data_dir_path(), &owner("shop", 3)).unwrap().instance_id();
     assert_eq!(DataDir::open(&disk, data_dir_path(), &owner("shop", 3)).unwrap().instance_id(), created);
@@ -72,7 +72,7 @@ fn directory_lock_is_exclusive() {
 }
 
 #[test]
-fn corrupt_or_missing_identity_fails_open() {
+fn open_fails_if_identity_file_is_corrupt_or_missing() {
     let sim = SimDisk::new();
     let disk: Arc<dyn Disk> = Arc::new(sim.clone());
     let dir = DataDir::open(&disk, data_dir_path(), &owner("shop", 1)).unwrap();
@@ -93,7 +93,7 @@ fn corrupt_or_missing_identity_fails_open() {
 }
 
 #[test]
-fn deleted_log_fails_open() {
+fn open_fails_if_log_was_deleted() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
     let data_dir = DataDir::open(&disk, data_dir_path(), &owner("shop", 3)).unwrap();
     drop(data_dir);

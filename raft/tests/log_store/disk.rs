@@ -61,7 +61,7 @@ fn check_contract(disk: &dyn Disk, dir: &Path) {
 }
 
 #[test]
-fn both_disks_satisfy_contract() {
+fn real_and_simulated_disks_behave_alike() {
     let dir = tempfile::tempdir().unwrap();
     check_contract(&RealDisk, &dir.path().join("a/b"));
     check_contract(&SimDisk::new(), Path::new("/a/b"));
@@ -99,7 +99,7 @@ fn crash_keeps_synced_data_and_randomizes_the_rest() {
 }
 
 #[test]
-fn failed_sync_data_is_visible_until_cache_is_dropped() {
+fn write_whose_sync_failed_is_readable_until_cache_is_dropped() {
     let disk = SimDisk::new();
     disk.create_dir(Path::new("/a")).unwrap();
     let file = disk.create(Path::new("/a/file")).unwrap();

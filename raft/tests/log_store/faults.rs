@@ -15,10 +15,12 @@ use crate::support::*;
 #[tokio::test]
 async fn failed_sync_fails_log_and_calls_hook_once() {
     for write_mode in [WriteMode::Threads, WriteMode::Caller] {
-        let (disk, fatal) = (SimDisk::new(), FatalErrors::default());
-        let log =
-            open_log_with_options(&disk, Options { on_fatal: fatal.hook(), ..small_log_options(write_mode) })
-                .unwrap();
+        let (disk, fatal_errors) = (SimDisk::new(), FatalErrors::default());
+        let log = open_log_with_options(
+            &disk,
+            Options { on_fatal: fatal_errors.hook(), ..small_log_options(write_mode) },
+        )
+        .unwrap();
         let (mut shard1, mut shard2) = (shard_log(&log, 1), shard_log(&log, 2));
         append_and_sync(&mut shard1, entries(1, 0..3, 100)).await.unwrap();
         disk.fail_next_sync_of(&segment_paths(&disk)[0]);
@@ -26,7 +28,7 @@ async fn failed_sync_fails_log_and_calls_hook_once() {
         assert!(append_and_sync(&mut shard2, entries(1, 0..1, 100)).await.is_err());
         assert!(shard2.save_vote(&vote(1)).await.is_err());
         drop(log);
-        let messages = fatal.messages();
+        let messages = fatal_errors.messages();
         assert_eq!(messages.len(), 1, "{messages:?}");
         assert!(messages[0].contains("syncing /node/log/00000000000000000001.log failed"), "{messages:?}");
 
@@ -45,33 +47,33 @@ async fn failed_sync_fails_log_and_calls_hook_once() {
 
 #[tokio::test]
 async fn failed_sync_fails_all_waiters() {
-    let (disk, fatal) = (SimDisk::new(), FatalErrors::default());
+    let (disk, fatal_errors) = (SimDisk::new(), FatalErrors::default());
     let log = open_log_with_options(
         &disk,
-        Options { on_fatal: fatal.hook(), ..small_log_options(WriteMode::Threads) },
+        Options { on_fatal: fatal_errors.hook(), ..small_log_options(WriteMode::Threads) },
     )
     .unwrap();
     append_and_sync(&mut shard_log(&log, 0), entries(1, 0..1, 100)).await.unwrap();
     let stall = stall_syncs(&disk);
-    let mut waiting = Vec::new();
+    let mut pending_syncs = Vec::new();
     for number in 1..10 {
-        waiting.push(start_append(&mut shard_log(&log, number), entries(1, 0..5, 100)).await.unwrap());
+        pending_syncs.push(start_append(&mut shard_log(&log, number), entries(1, 0..5, 100)).await.unwrap());
     }
     disk.fail_next_sync_of(&segment_paths(&disk)[0]);
     drop(stall);
-    for synced in waiting {
+    for synced in pending_syncs {
         assert!(synced.await.expect("sync callback always runs").is_err());
     }
     drop(log);
-    assert_eq!(fatal.messages().len(), 1);
+    assert_eq!(fatal_errors.messages().len(), 1);
 }
 
 #[tokio::test]
 async fn full_disk_fails_log_only_when_segments_run_out() {
     for write_mode in [WriteMode::Threads, WriteMode::Caller] {
-        let fatal = FatalErrors::default();
+        let fatal_errors = FatalErrors::default();
         let (disk, log, mut shard1) =
-            new_log(Options { on_fatal: fatal.hook(), ..small_log_options(write_mode) });
+            new_log(Options { on_fatal: fatal_errors.hook(), ..small_log_options(write_mode) });
         append_and_sync(&mut shard1, entries(1, 0..1, 100)).await.unwrap();
         disk.set_capacity(Some(2 * SEGMENT_BYTES as usize + HIGH_WATER_MARK_BYTES));
         let mut written = 1;
@@ -80,7 +82,7 @@ async fn full_disk_fails_log_only_when_segments_run_out() {
         }
         drop(log);
         assert!(written > 5 && written < 20, "{written}");
-        let message = &fatal.messages()[0];
+        let message = &fatal_errors.messages()[0];
         assert!(message.contains("no disk space") && message.contains("cannot allocate"), "{message}");
 
         disk.set_capacity(None);
@@ -91,18 +93,18 @@ async fn full_disk_fails_log_only_when_segments_run_out() {
 }
 
 #[tokio::test]
-async fn allocation_error_is_published_early_and_clears() {
-    let (disk, fatal) = (SimDisk::new(), FatalErrors::default());
+async fn full_disk_is_reported_before_appends_fail_and_cleared_when_space_returns() {
+    let (disk, fatal_errors) = (SimDisk::new(), FatalErrors::default());
     let log = open_log_with_options(
         &disk,
-        Options { on_fatal: fatal.hook(), ..small_log_options(WriteMode::Threads) },
+        Options { on_fatal: fatal_errors.hook(), ..small_log_options(WriteMode::Threads) },
     )
     .unwrap();
     let (mut shard1, mut allocation_error) = (shard_log(&log, 1), log.watch_allocation_error());
     append_and_sync(&mut shard1, entries(1, 0..1, 100)).await.unwrap();
     disk.set_capacity(Some(2 * SEGMENT_BYTES as usize + HIGH_WATER_MARK_BYTES));
     let mut written = 1;
-    while log.stats().segments == 1 {
+    while log.stats().segment_count == 1 {
         append_and_sync(&mut shard1, entries(1, written..written + 1, 5000)).await.unwrap();
         written += 1;
     }
@@ -117,11 +119,11 @@ async fn allocation_error_is_published_early_and_clears() {
     assert_eq!(*allocation_error.wait_for(Option::is_none).await.unwrap(), None);
     append_and_sync(&mut shard1, entries(1, written..written + 40, 5000)).await.unwrap();
     drop((shard1, log));
-    assert!(fatal.messages().is_empty(), "{:?}", fatal.messages());
+    assert!(fatal_errors.messages().is_empty(), "{:?}", fatal_errors.messages());
 }
 
 #[tokio::test]
-async fn recycling_needs_no_free_space() {
+async fn reusing_purged_segments_needs_no_free_disk_space() {
     for write_mode in [WriteMode::Threads, WriteMode::Caller] {
         let (disk, _log, mut shard1) = new_log(small_log_options(write_mode));
         for index in 0..200 {
@@ -154,11 +156,11 @@ struct FaultyFile {
     fail_writes: bool,
 }
 
-fn faulty_log(write_mode: WriteMode) -> (Arc<FaultyDisk>, Log, FatalErrors) {
-    let (disk, fatal) = (Arc::new(FaultyDisk::default()), FatalErrors::default());
-    let options = Options { on_fatal: fatal.hook(), ..small_log_options(write_mode) };
+fn open_log_on_faulty_disk(write_mode: WriteMode) -> (Arc<FaultyDisk>, Log, FatalErrors) {
+    let (disk, fatal_errors) = (Arc::new(FaultyDisk::default()), FatalErrors::default());
+    let options = Options { on_fatal: fatal_errors.hook(), ..small_log_options(write_mode) };
     let log = Log::open(disk.clone(), &log_dir(), options).unwrap();
-    (disk, log, fatal)
+    (disk, log, fatal_errors)
 }
 
 impl Disk for FaultyDisk {
@@ -218,21 +220,21 @@ impl File for FaultyFile {
 
 #[tokio::test]
 async fn writer_panic_fails_all_waiters() {
-    let (disk, log, fatal) = faulty_log(WriteMode::Threads);
+    let (disk, log, fatal_errors) = open_log_on_faulty_disk(WriteMode::Threads);
     let mut shard1 = shard_log(&log, 1);
     append_and_sync(&mut shard1, entries(1, 0..1, 100)).await.unwrap();
     disk.panic_on_sync.store(true, Ordering::SeqCst);
     assert!(append_and_sync(&mut shard1, entries(1, 1..2, 100)).await.is_err());
     assert!(append_and_sync(&mut shard1, entries(1, 2..3, 100)).await.is_err());
     drop(log);
-    assert_eq!(fatal.messages().len(), 1, "{:?}", fatal.messages());
+    assert_eq!(fatal_errors.messages().len(), 1, "{:?}", fatal_errors.messages());
 }
 
 #[tokio::test]
 async fn allocation_io_error_is_fatal_and_not_reported_as_full_disk() {
     for write_mode in [WriteMode::Threads, WriteMode::Caller] {
         for (fails_create, cause) in [(false, "the disk may be faulty"), (true, "injected create failure")] {
-            let (disk, log, fatal) = faulty_log(write_mode);
+            let (disk, log, fatal_errors) = open_log_on_faulty_disk(write_mode);
             let mut shard1 = shard_log(&log, 1);
             let fault = if fails_create { &disk.fail_creates } else { &disk.fail_writes };
             fault.store(true, Ordering::SeqCst);
@@ -241,7 +243,7 @@ async fn allocation_io_error_is_fatal_and_not_reported_as_full_disk() {
                 written += 1;
             }
             drop((shard1, log));
-            let message = &fatal.messages()[0];
+            let message = &fatal_errors.messages()[0];
             assert!(message.contains(cause) && !message.contains("no disk space"), "{message}");
         }
     }

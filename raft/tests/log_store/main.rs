@@ -1,15 +1,15 @@
 //! Write-ahead log tests, on the real disk and on a simulated disk with fault injection.
 #![allow(clippy::unwrap_used, reason = "tests may panic")]
 
+mod append_cost;
 mod basics;
 mod clean_shutdown;
-mod cleaning;
 mod corruption;
-mod cost;
 mod crash;
 mod data_dir;
 mod disk;
 mod faults;
-mod sample;
-mod suite;
+mod golden_files;
+mod openraft_suite;
+mod segment_lifecycle;
 mod support;

@@ -37,35 +37,36 @@ async fn next_response(responses: &mut AppendResponses<'_>) -> StreamAppendResul
 /// Drives the stream until the follower has received `count` appends in total, and asserts that it yields no
 /// response meanwhile.
 async fn wait_for_unanswered_appends(
-    pair: &FollowerFixture,
+    fixture: &FollowerFixture,
     responses: &mut AppendResponses<'_>,
     count: u64,
 ) {
     wait_until(&format!("{count} appends have arrived"), async || {
         assert!(futures_util::poll!(responses.next()).is_pending(), "nothing is durable yet");
-        pair.received_frame_count(FrameKind::Append) == count
+        fixture.received_frame_count(FrameKind::Append) == count
     })
     .await;
 }
 
 #[tokio::test]
 async fn appends_are_pipelined_up_to_limit_and_acknowledged_in_order() {
-    let pair = FollowerFixture::start().await;
-    let mut network = pair.raft_client().await;
-    pair.node.storage.log.pause_flushes();
+    let fixture = FollowerFixture::start().await;
+    let mut network = fixture.raft_client().await;
+    fixture.node.storage.log.pause_flushes();
     let requests = open_ended_stream((0..100).map(|index| append_request(index..index + 1, 10)).collect());
     let mut responses = network.stream_append(requests, rpc_option()).await.unwrap();
-    wait_for_unanswered_appends(&pair, &mut responses, 64).await;
+    wait_for_unanswered_appends(&fixture, &mut responses, 64).await;
     assert!(timeout(Duration::from_millis(100), responses.next()).await.is_err());
-    assert_eq!(pair.received_frame_count(FrameKind::Append), 64, "at most 64 appends are in flight");
-    pair.node.storage.log.resume_flushes();
+    assert_eq!(fixture.received_frame_count(FrameKind::Append), 64, "at most 64 appends are in flight");
+    fixture.node.storage.log.resume_flushes();
     for index in 0..100 {
         assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(index))));
     }
-    let written: Vec<u64> = pair.node.storage.log.entries().iter().map(|entry| entry.log_id.index).collect();
+    let written: Vec<u64> =
+        fixture.node.storage.log.entries().iter().map(|entry| entry.log_id.index).collect();
     assert_eq!(written, (0..100).collect::<Vec<u64>>());
     drop(responses);
-    pair.stop().await;
+    fixture.stop().await;
 }
 
 /// Returns an append without entries that marks entry 0 as committed.
@@ -78,72 +79,72 @@ fn commit_only_append() -> AppendEntriesRequest<RaftTypes> {
 /// leader when the second append was sent.
 #[tokio::test]
 async fn response_waits_for_later_append_with_same_last_entry() {
-    let pair = FollowerFixture::start().await;
-    let mut network = pair.raft_client().await;
-    pair.node.storage.log.pause_flushes();
-    let (leader, input) = append_channel();
+    let fixture = FollowerFixture::start().await;
+    let mut network = fixture.raft_client().await;
+    fixture.node.storage.log.pause_flushes();
+    let (append_sender, input) = append_channel();
     let mut responses = network.stream_append(input, rpc_option()).await.unwrap();
-    leader.send(append_request(0..1, 10)).unwrap();
+    append_sender.send(append_request(0..1, 10)).unwrap();
     // An append that only carries a commit index is held back if it closely follows another append. Wait long
     // enough for the next one to be sent immediately.
     assert!(timeout(Duration::from_millis(20), responses.next()).await.is_err(), "nothing is durable yet");
-    leader.send(commit_only_append()).unwrap();
-    leader.send(append_request(1..2, 10)).unwrap();
-    wait_for_unanswered_appends(&pair, &mut responses, 3).await;
-    pair.node.storage.log.resume_flushes();
+    append_sender.send(commit_only_append()).unwrap();
+    append_sender.send(append_request(1..2, 10)).unwrap();
+    wait_for_unanswered_appends(&fixture, &mut responses, 3).await;
+    fixture.node.storage.log.resume_flushes();
     assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(0))));
     let next = next_response(&mut responses).await;
     assert_eq!(next, Ok(Some(log_id(1))), "one response covered the first two appends");
     drop(responses);
-    pair.stop().await;
+    fixture.stop().await;
 }
 
 #[tokio::test]
 async fn commit_index_is_sent_with_next_entries_or_after_delay() {
-    let pair = FollowerFixture::start().await;
-    let mut network = pair.raft_client().await;
-    let (leader, input) = append_channel();
+    let fixture = FollowerFixture::start().await;
+    let mut network = fixture.raft_client().await;
+    let (append_sender, input) = append_channel();
     let mut responses = network.stream_append(input, rpc_option()).await.unwrap();
-    leader.send(append_request(0..1, 10)).unwrap();
+    append_sender.send(append_request(0..1, 10)).unwrap();
     assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(0))));
-    leader.send(commit_only_append()).unwrap();
+    append_sender.send(commit_only_append()).unwrap();
     let next = AppendEntriesRequest { leader_commit: Some(log_id(0)), ..append_request(1..2, 10) };
-    leader.send(next).unwrap();
+    append_sender.send(next).unwrap();
     assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(1))));
-    assert_eq!(pair.received_frame_count(FrameKind::Append), 2);
+    assert_eq!(fixture.received_frame_count(FrameKind::Append), 2);
     let last = AppendEntriesRequest { leader_commit: Some(log_id(1)), ..append_request(2..2, 0) };
-    leader.send(last).unwrap();
+    append_sender.send(last).unwrap();
     assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(1))));
-    assert_eq!(pair.received_frame_count(FrameKind::Append), 3);
+    assert_eq!(fixture.received_frame_count(FrameKind::Append), 3);
     drop(responses);
-    pair.stop().await;
+    fixture.stop().await;
 }
 
 #[tokio::test]
 async fn deferred_commit_is_sent_after_earlier_response() {
-    let pair = FollowerFixture::start().await;
-    let mut network = pair.raft_client().await;
+    let fixture = FollowerFixture::start().await;
+    let mut network = fixture.raft_client().await;
     let requests = open_ended_stream(vec![append_request(0..1, 10), commit_only_append()]);
     let mut responses = network.stream_append(requests, rpc_option()).await.unwrap();
     assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(0))));
     let mut next = responses.next();
     wait_until("the commit-only append has arrived", async || {
         drop(futures_util::poll!(&mut next));
-        pair.received_frame_count(FrameKind::Append) == 2
+        fixture.received_frame_count(FrameKind::Append) == 2
     })
     .await;
     drop(responses);
-    pair.stop().await;
+    fixture.stop().await;
 }
 
 #[tokio::test]
 async fn appends_to_follower_outside_quorum_are_delayed() {
-    let pair = FollowerFixture::start().await;
+    let fixture = FollowerFixture::start().await;
     // The order of a leader's successors rotates with the shard id. For this odd id, node 3 comes first, so
     // the leader forms its quorum with node 3 and may delay appends to `FOLLOWER`.
     let members = [LEADER, FOLLOWER, FOLLOWER + 1].map(|node| (node, String::new()));
     let membership = SharedMembership::new(Members::from_config(members.into()));
-    let mut network = NetworkFactory::<MemorySnapshot>::new(pair.peers.clone(), HOSTED_SHARD, membership)
+    let mut network = NetworkFactory::<MemorySnapshot>::new(fixture.peers.clone(), HOSTED_SHARD, membership)
         .new_client(FOLLOWER, &BasicNode::default())
         .await;
     network.append_entries(append_request(0..1, 10), rpc_option()).await.unwrap();
@@ -163,66 +164,76 @@ async fn appends_to_follower_outside_quorum_are_delayed() {
         started_at.elapsed()
     );
     drop(responses);
-    pair.stop().await;
+    fixture.stop().await;
 }
 
 #[tokio::test]
 async fn conflict_refuses_pipelined_appends_and_new_stream_recovers() {
-    let pair = FollowerFixture::start().await;
-    let mut network = pair.raft_client().await;
-    pair.node.storage.log.pause_flushes();
-    let good = append_request(0..1, 10);
+    let fixture = FollowerFixture::start().await;
+    let mut network = fixture.raft_client().await;
+    fixture.node.storage.log.pause_flushes();
+    let valid_append = append_request(0..1, 10);
     let conflicting = append_request(50..51, 10);
-    let requests =
-        open_ended_stream(vec![good, conflicting, append_request(51..52, 10), append_request(52..53, 10)]);
+    let requests = open_ended_stream(vec![
+        valid_append,
+        conflicting,
+        append_request(51..52, 10),
+        append_request(52..53, 10),
+    ]);
     let mut responses = network.stream_append(requests, rpc_option()).await.unwrap();
-    wait_for_unanswered_appends(&pair, &mut responses, 4).await;
-    pair.node.storage.log.resume_flushes();
+    wait_for_unanswered_appends(&fixture, &mut responses, 4).await;
+    fixture.node.storage.log.resume_flushes();
     assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(0))));
     let conflict = next_response(&mut responses).await;
     assert_eq!(conflict, Err(StreamAppendError::Conflict(log_id(49))));
     assert!(responses.next().await.is_none(), "the stream has ended");
     drop(responses);
-    wait_until("both later appends are refused", async || pair.peers.counters().refusals() == 2).await;
+    wait_until("both later appends are refused", async || fixture.peers.counters().refusals() == 2).await;
 
     assert_eq!(
         send_appends_and_collect(&mut network, single_append_stream(append_request(1..3, 10))).await,
         [Ok(Some(log_id(2)))]
     );
-    pair.stop().await;
+    fixture.stop().await;
 }
 
 #[tokio::test]
 async fn dropped_stream_does_not_affect_next_stream() {
-    let pair = FollowerFixture::start().await;
-    let mut network = pair.raft_client().await;
-    pair.node.storage.log.pause_flushes();
-    let mut dropped =
+    let fixture = FollowerFixture::start().await;
+    let mut network = fixture.raft_client().await;
+    fixture.node.storage.log.pause_flushes();
+    let mut dropped_responses =
         network.stream_append(open_ended_stream(vec![append_request(0..1, 10)]), rpc_option()).await.unwrap();
-    wait_for_unanswered_appends(&pair, &mut dropped, 1).await;
-    drop(dropped);
+    wait_for_unanswered_appends(&fixture, &mut dropped_responses, 1).await;
+    drop(dropped_responses);
     let mut responses =
         network.stream_append(open_ended_stream(vec![append_request(1..2, 10)]), rpc_option()).await.unwrap();
-    wait_for_unanswered_appends(&pair, &mut responses, 2).await;
-    pair.node.storage.log.resume_flushes();
+    wait_for_unanswered_appends(&fixture, &mut responses, 2).await;
+    fixture.node.storage.log.resume_flushes();
     assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(1))));
     drop(responses);
-    pair.stop().await;
+    fixture.stop().await;
 }
 
 #[tokio::test]
 async fn oversized_append_is_trimmed() {
-    let pair = FollowerFixture::start().await;
-    let mut network = pair.raft_client().await;
-    let large = open_ended_stream(vec![append_request(0..4, 3 << 20), append_request(4..5, 10)]);
-    let responses = send_appends_and_collect(&mut network, large).await;
+    let fixture = FollowerFixture::start().await;
+    let mut network = fixture.raft_client().await;
+    let large_appends = open_ended_stream(vec![append_request(0..4, 3 << 20), append_request(4..5, 10)]);
+    let responses = send_appends_and_collect(&mut network, large_appends).await;
     assert_eq!(responses, [Ok(Some(log_id(1)))], "appends after the trimmed one are not sent");
     let rest = network.append_entries(append_request(2..4, 3 << 20), rpc_option()).await.unwrap();
     assert_eq!(rest, AppendEntriesResponse::Success);
     let partial = network.append_entries(append_request(4..8, 3 << 20), rpc_option()).await.unwrap();
     assert_eq!(partial, AppendEntriesResponse::PartialSuccess(Some(log_id(5))));
     assert!(
-        pair.node.storage.log.entries().iter().all(|stored| *stored == entry(stored.log_id.index, 3 << 20))
+        fixture
+            .node
+            .storage
+            .log
+            .entries()
+            .iter()
+            .all(|stored| *stored == entry(stored.log_id.index, 3 << 20))
     );
 
     let error = network.append_entries(append_request(6..7, 9 << 20), rpc_option()).await.unwrap_err();
@@ -230,7 +241,7 @@ async fn oversized_append_is_trimmed() {
         matches!(&error, RPCError::Unreachable(cause) if cause.to_string().contains("frame limit")),
         "{error}"
     );
-    pair.stop().await;
+    fixture.stop().await;
 }
 
 /// openraft opens the next stream immediately, so a failure without a pause would be a busy loop.

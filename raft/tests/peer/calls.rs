@@ -133,7 +133,7 @@ async fn oversized_request_is_not_sent() {
 async fn calls_over_client_limit_wait_then_fail_unsent() {
     let (server, handler) = start_server(peer_options(2), ANY_PORT).await;
     let peers = client_for_node(Options { calls_max: 2, ..peer_options(1) }, 2, server.address());
-    let slow = [(); 2].map(|()| spawn_unanswered_call(&peers, 60_000));
+    let unanswered_calls = [(); 2].map(|()| spawn_unanswered_call(&peers, 60_000));
     wait_until("both calls are running", async || handler.running_calls() == 2).await;
     let mut queued = pin!(call_node_2(&peers, ECHO_CALL));
     assert_eq!(queued.as_mut().now_or_never(), None);
@@ -142,7 +142,7 @@ async fn calls_over_client_limit_wait_then_fail_unsent() {
     assert!(!error.is_outcome_unknown());
     assert_eq!(server.counters().calls(ECHO_CALL), 0);
 
-    slow[0].abort();
+    unanswered_calls[0].abort();
     queued.await.expect("the cancelled call frees its slot");
     assert_eq!(server.counters().calls(ECHO_CALL), 1);
     peers.shutdown().await;
@@ -153,12 +153,12 @@ async fn calls_over_client_limit_wait_then_fail_unsent() {
 async fn server_limits_calls_per_connection() {
     let (server, handler) = start_server(Options { calls_max: 2, ..peer_options(2) }, ANY_PORT).await;
     let peers = client_for_node(peer_options(1), 2, server.address());
-    let slow = [(); 2].map(|()| spawn_unanswered_call(&peers, CALL_TIMEOUT_MS));
+    let unanswered_calls = [(); 2].map(|()| spawn_unanswered_call(&peers, CALL_TIMEOUT_MS));
     wait_until("both calls are running", async || handler.running_calls() == 2).await;
     let error = call_node_2(&peers, ECHO_CALL).await.unwrap_err();
     assert_eq!(error, Error::Refused { node: 2, refusal: Refusal::Busy });
     peers.shutdown().await;
-    for call in slow {
+    for call in unanswered_calls {
         let error = call.await.unwrap().unwrap_err();
         assert!(matches!(error, Error::ConnectionLost { .. }) && error.is_outcome_unknown(), "{error}");
     }
@@ -210,14 +210,14 @@ async fn calls_fail_fast_while_node_is_down_then_recover() {
 async fn silent_connection_is_closed() {
     let listener = listen(ANY_PORT).await;
     let (relay, target) = (listener.local_addr().unwrap(), start_server(peer_options(2), ANY_PORT).await);
-    let stalled = tokio::sync::watch::channel(false);
-    let mut stall = stalled.1.clone();
+    let stall_channel = tokio::sync::watch::channel(false);
+    let mut stall_receiver = stall_channel.1.clone();
     let relay_task = tokio::spawn(async move {
         let (mut client_side, _) = listener.accept().await.unwrap();
         let mut server_side = tokio::net::TcpStream::connect(target.0.address()).await.unwrap();
         tokio::select! {
             _ = tokio::io::copy_bidirectional(&mut client_side, &mut server_side) => {}
-            _ = stall.changed() => {}
+            _ = stall_receiver.changed() => {}
         }
         // Keep both connections open without forwarding data.
         std::future::pending::<()>().await;
@@ -225,7 +225,7 @@ async fn silent_connection_is_closed() {
     });
     let peers = client_for_node(peer_options(1), 2, relay);
     assert!(call_node_2(&peers, ECHO_CALL).await.is_ok());
-    stalled.0.send(true).unwrap();
+    stall_channel.0.send(true).unwrap();
     let started_at = Instant::now();
     let error = call_node_2(&peers, ECHO_CALL).await.unwrap_err();
     assert!(
@@ -238,10 +238,10 @@ async fn silent_connection_is_closed() {
 }
 
 #[tokio::test]
-async fn wrong_cluster_or_node_is_rejected_with_both_names() {
+async fn handshake_mismatch_error_names_expected_and_actual_peer() {
     let (server, _) = start_server(peer_options(2), ANY_PORT).await;
     let cases = [
-        (Options { cluster: "staging".into(), ..peer_options(1) }, 2, ["\"staging\"", "\"test\""]),
+        (Options { cluster_name: "staging".into(), ..peer_options(1) }, 2, ["\"staging\"", "\"test\""]),
         (peer_options(1), 5, ["dialled node 5", "reached node 2"]),
         (peer_options(2), 2, ["node 2 dialled itself", "has its id"]),
     ];
@@ -329,7 +329,7 @@ async fn temporary_connection_to_another_cluster_has_no_effect() {
 /// directory. The server ties the node's id to a directory at the first Raft message, but not at an
 /// application call.
 #[tokio::test]
-async fn waiting_node_is_registered_at_its_first_raft_message() {
+async fn joining_node_is_registered_at_its_first_raft_message() {
     let (server, _) = start_server(peer_options(2), ANY_PORT).await;
     let [first, second, third] = [11, 12, 13].map(|instance| {
         let registry = PeerRegistry::in_memory(instance);

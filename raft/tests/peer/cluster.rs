@@ -66,11 +66,11 @@ impl Cluster {
         wait_until("a leader is elected", async || {
             leader = self.nodes.values().find(|node| node.raft.is_leader()).map(|node| node.id);
             let Some(leader) = leader else { return false };
-            let mut agreeing = 0;
+            let mut agreeing_count = 0;
             for node in self.nodes.values() {
-                agreeing += usize::from(node.raft.current_leader().await == Some(leader));
+                agreeing_count += usize::from(node.raft.current_leader().await == Some(leader));
             }
-            agreeing > self.addresses.len() / 2
+            agreeing_count > self.addresses.len() / 2
         })
         .await;
         leader.unwrap()
@@ -122,8 +122,8 @@ async fn three_nodes_elect_a_leader_and_replicate_in_order() {
     for node in 1..=3 {
         cluster.wait_until_applied(node, &payloads).await;
     }
-    let appends = cluster.nodes[&leader].peers.counters().frames(Direction::Out, FrameKind::Append);
-    assert!(appends > 0, "appends are pipelined, not sent as single requests");
+    let append_count = cluster.nodes[&leader].peers.counters().frames(Direction::Out, FrameKind::Append);
+    assert!(append_count > 0, "appends are pipelined, not sent as single requests");
     cluster.stop_all().await;
 }
 
@@ -141,9 +141,9 @@ async fn leadership_transfer_is_faster_than_election() {
         "should be faster than an election: {:?}",
         started_at.elapsed()
     );
-    let transfers =
+    let transfer_count =
         cluster.nodes[&new_leader].server.counters().frames(Direction::In, FrameKind::TransferLeader);
-    assert!(transfers > 0);
+    assert!(transfer_count > 0);
     cluster.write(&payload("after")).await;
     cluster.wait_until_applied(old_leader, &[payload("before"), payload("after")]).await;
     cluster.stop_all().await;

@@ -145,14 +145,14 @@ async fn idle_peer_is_closed_after_hello() {
 async fn connection_limit_is_enforced_and_released() {
     let (server, _) = start_server(Options { connections_max: 3, ..peer_options(2) }, ANY_PORT).await;
     let hello = capture_hello_bytes(1, 2).await;
-    let mut held = Vec::new();
+    let mut open_connections = Vec::new();
     for _ in 0..3 {
-        held.push(connect_with_hello(&server, &hello).await);
+        open_connections.push(connect_with_hello(&server, &hello).await);
     }
     let mut fourth = connect(&server).await;
     assert!(write_and_await_close(&mut fourth, &[]).await.is_empty());
     assert_eq!(server.counters().connect_failures(), 1);
-    drop(held);
+    drop(open_connections);
     wait_until("all slots are released", async || server.counters().disconnects() == 3).await;
     assert_serves(&server).await;
     server.shutdown().await;

@@ -28,18 +28,18 @@ use crate::support::wait_until;
 
 #[tokio::test]
 async fn raft_rpcs_return_openraft_responses() {
-    let pair = FollowerFixture::start().await;
-    let mut network = pair.raft_client().await;
+    let fixture = FollowerFixture::start().await;
+    let mut network = fixture.raft_client().await;
     network.append_entries(append_request(0..3, 10), rpc_option()).await.unwrap();
     let mut heartbeats =
-        network_factory(&pair.peers).new_heartbeat_client(FOLLOWER, &BasicNode::default()).await;
+        network_factory(&fixture.peers).new_heartbeat_client(FOLLOWER, &BasicNode::default()).await;
     let heartbeat = single_append_stream(AppendEntriesRequest {
         prev_log_id: Some(log_id(2)),
         ..append_request(0..0, 0)
     });
     assert_eq!(send_appends_and_collect(&mut heartbeats, heartbeat).await, [Ok(Some(log_id(2)))]);
     assert_eq!(
-        (pair.received_frame_count(FrameKind::Heartbeat), pair.received_frame_count(FrameKind::Append)),
+        (fixture.received_frame_count(FrameKind::Heartbeat), fixture.received_frame_count(FrameKind::Append)),
         (1, 1)
     );
     let conflicting = AppendEntriesRequest { prev_log_id: Some(log_id(9)), ..append_request(0..0, 0) };
@@ -73,13 +73,13 @@ async fn raft_rpcs_return_openraft_responses() {
     let granted = network.vote(request, rpc_option()).await.unwrap();
     assert!(granted.vote_granted);
     assert_eq!(granted.vote, Vote::new(TERM + 1, LEADER));
-    pair.stop().await;
+    fixture.stop().await;
 }
 
 #[tokio::test]
 async fn unhosted_shard_is_unreachable() {
-    let pair = FollowerFixture::start().await;
-    let mut network: RaftClient<MemorySnapshot> = pair.raft_client_for_shard(HOSTED_SHARD + 1).await;
+    let fixture = FollowerFixture::start().await;
+    let mut network: RaftClient<MemorySnapshot> = fixture.raft_client_for_shard(HOSTED_SHARD + 1).await;
     let error = network.append_entries(append_request(0..1, 1), rpc_option()).await.unwrap_err();
     assert!(
         matches!(&error, RPCError::Unreachable(cause) if cause.to_string().contains("does not host")),
@@ -87,22 +87,22 @@ async fn unhosted_shard_is_unreachable() {
     );
     let request = VoteRequest::new(Vote::new(TERM, LEADER), None);
     assert!(matches!(network.vote(request, rpc_option()).await, Err(RPCError::Unreachable(_))));
-    pair.stop().await;
+    fixture.stop().await;
 }
 
 #[tokio::test]
 async fn append_on_behalf_of_another_node_is_rejected() {
-    let pair = FollowerFixture::start().await;
-    let mut network = pair.raft_client().await;
+    let fixture = FollowerFixture::start().await;
+    let mut network = fixture.raft_client().await;
     let forged = AppendEntriesRequest { vote: Vote::new_committed(TERM, 3), ..append_request(0..1, 1) };
     let error = network.append_entries(forged, rpc_option()).await.unwrap_err();
     assert!(matches!(error, RPCError::Network(_)), "the connection is closed: {error}");
     wait_until("the malformed frame is counted", async || {
-        pair.node.server.counters().protocol_violations() == 1
+        fixture.node.server.counters().protocol_violations() == 1
     })
     .await;
-    assert!(pair.node.storage.log.entries().is_empty());
-    pair.stop().await;
+    assert!(fixture.node.storage.log.entries().is_empty());
+    fixture.stop().await;
 }
 
 #[tokio::test]
@@ -166,8 +166,8 @@ fn snapshot_meta() -> SnapshotMeta {
 
 #[tokio::test]
 async fn cancelled_snapshot_is_discarded_by_receiver() {
-    let pair = FollowerFixture::start().await;
-    let mut network: RaftClient<StalledSnapshot> = pair.raft_client_for_shard(HOSTED_SHARD).await;
+    let fixture = FollowerFixture::start().await;
+    let mut network: RaftClient<StalledSnapshot> = fixture.raft_client_for_shard(HOSTED_SHARD).await;
     let (cancel, cancelled) = tokio::sync::oneshot::channel::<()>();
     let cancelled = async {
         cancelled.await.unwrap();
@@ -181,36 +181,36 @@ async fn cancelled_snapshot_is_discarded_by_receiver() {
     );
     let cancelling = async {
         wait_until("the first chunk has arrived", async || {
-            pair.received_frame_count(FrameKind::SnapshotChunk) == 1
+            fixture.received_frame_count(FrameKind::SnapshotChunk) == 1
         })
         .await;
-        assert_eq!(pair.node.handler.active_transfers(), 1);
+        assert_eq!(fixture.node.handler.active_transfers(), 1);
         cancel.send(()).unwrap();
     };
     let (sent, ()) = tokio::join!(sending, cancelling);
     assert!(matches!(sent, Err(StreamingError::Closed(_))), "{sent:?}");
-    wait_until("the receiver discards the transfer", async || pair.node.handler.active_transfers() == 0)
+    wait_until("the receiver discards the transfer", async || fixture.node.handler.active_transfers() == 0)
         .await;
-    assert_eq!(pair.node.storage.state_machine.snapshots_installed(), 0);
-    pair.stop().await;
+    assert_eq!(fixture.node.storage.state_machine.snapshots_installed(), 0);
+    fixture.stop().await;
 }
 
 #[tokio::test]
 async fn unreadable_snapshot_is_storage_error_and_discarded() {
-    let pair = FollowerFixture::start().await;
-    let mut network: RaftClient<UnreadableSnapshot> = pair.raft_client_for_shard(HOSTED_SHARD).await;
+    let fixture = FollowerFixture::start().await;
+    let mut network: RaftClient<UnreadableSnapshot> = fixture.raft_client_for_shard(HOSTED_SHARD).await;
     let snapshot = Snapshot { meta: snapshot_meta(), snapshot: UnreadableSnapshot };
     let sent = network.full_snapshot(leader_vote(TERM), snapshot, pending(), rpc_option()).await;
     assert!(matches!(sent, Err(StreamingError::StorageError(_))), "{sent:?}");
-    wait_until("the receiver discards the transfer", async || pair.node.handler.active_transfers() == 0)
+    wait_until("the receiver discards the transfer", async || fixture.node.handler.active_transfers() == 0)
         .await;
-    pair.stop().await;
+    fixture.stop().await;
 }
 
 #[tokio::test]
 async fn snapshot_is_installed_unless_leader_is_stale() {
-    let pair = FollowerFixture::start().await;
-    let mut network = pair.raft_client().await;
+    let fixture = FollowerFixture::start().await;
+    let mut network = fixture.raft_client().await;
     // One length-prefixed payload of 300,000 bytes, in the test state machine's snapshot format.
     let bytes = [&300_000_u32.to_be_bytes()[..], &[7; 300_000]].concat();
     let snapshot =
@@ -218,9 +218,9 @@ async fn snapshot_is_installed_unless_leader_is_stale() {
     let installed =
         network.full_snapshot(leader_vote(TERM), snapshot(), pending(), rpc_option()).await.unwrap();
     assert_eq!(installed.vote, leader_vote(TERM));
-    assert_eq!(pair.received_frame_count(FrameKind::SnapshotChunk), 2);
+    assert_eq!(fixture.received_frame_count(FrameKind::SnapshotChunk), 2);
     wait_until("the snapshot is installed", async || {
-        pair.node.storage.state_machine.payloads() == [Bytes::from(vec![7; 300_000])]
+        fixture.node.storage.state_machine.payloads() == [Bytes::from(vec![7; 300_000])]
     })
     .await;
 
@@ -229,6 +229,6 @@ async fn snapshot_is_installed_unless_leader_is_stale() {
     let outdated =
         network.full_snapshot(leader_vote(TERM), snapshot(), pending(), rpc_option()).await.unwrap();
     assert_eq!(outdated.vote, leader_vote(TERM + 4));
-    assert_eq!(pair.node.storage.state_machine.snapshots_installed(), 1);
-    pair.stop().await;
+    assert_eq!(fixture.node.storage.state_machine.snapshots_installed(), 1);
+    fixture.stop().await;
 }

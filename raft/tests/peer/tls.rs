@@ -11,7 +11,7 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::support::authority::TestCa;
+use crate::support::certificate_authority::TestCa;
 use crate::support::handler::ECHO_CALL;
 use crate::support::node::{ANY_PORT, client_for_node, listen, start_server};
 use crate::support::raw_frames::{capture_hello_bytes, write_and_await_close};
@@ -88,8 +88,8 @@ async fn client_with_wrong_certificate_receives_nothing() {
     for (case, identity) in cases {
         assert_eq!(probe_as_client(server.address(), identity, &hello).await, b"", "{case}");
     }
-    let mut plain = TcpStream::connect(server.address()).await.unwrap();
-    let received = write_and_await_close(&mut plain, &hello).await;
+    let mut plaintext_stream = TcpStream::connect(server.address()).await.unwrap();
+    let received = write_and_await_close(&mut plaintext_stream, &hello).await;
     assert!(
         received.len() <= 7 && !received.starts_with(&hello[..1]),
         "expected at most a TLS alert: {received:?}"
@@ -122,13 +122,13 @@ async fn server_with_wrong_certificate_receives_nothing() {
     }
     let listener = listen(ANY_PORT).await;
     let peers = client_for_node(ca.tls_peer_options(1), 2, listener.local_addr().unwrap());
-    let plain = async {
+    let read_without_tls = async {
         let (mut stream, _) = listener.accept().await.unwrap();
         let mut received = vec![0; 64];
         stream.read_exact(&mut received).await.unwrap();
         received
     };
-    let (received, result) = tokio::join!(plain, call_echo(&peers, 2));
+    let (received, result) = tokio::join!(read_without_tls, call_echo(&peers, 2));
     assert!(!contains_bytes(&received, HELLO_MAGIC) && result.unwrap_err().contains("TLS"));
     peers.shutdown().await;
 }
@@ -158,17 +158,17 @@ async fn connect_from_other_ip(server: SocketAddr) -> TcpStream {
 async fn stalled_handshakes_do_not_block_other_sources() {
     let ca = TestCa::new("ours");
     let long_timeout = Duration::from_secs(600);
-    let limits =
+    let server_options =
         Options { pending_handshakes_max: 2, connect_timeout: long_timeout, ..ca.tls_peer_options(2) };
-    let (server, _) = start_server(limits, ANY_PORT).await;
+    let (server, _) = start_server(server_options, ANY_PORT).await;
     let address = server.address();
-    let silent = [connect_from_other_ip(address).await, connect_from_other_ip(address).await];
+    let silent_connections = [connect_from_other_ip(address).await, connect_from_other_ip(address).await];
     let mut third = connect_from_other_ip(address).await;
     assert_eq!(write_and_await_close(&mut third, &[]).await, b"");
     let (started_at, peers) = (Instant::now(), client_for_node(ca.tls_peer_options(1), 2, address));
     assert_eq!(call_echo(&peers, 2).await, Ok(()));
     assert!(started_at.elapsed() < Duration::from_secs(CALL_TIMEOUT_MS / 1000));
-    drop(silent);
+    drop(silent_connections);
     wait_until("all three handshakes have failed", async || server.counters().connect_failures() == 3).await;
     peers.shutdown().await;
     server.shutdown().await;
@@ -176,14 +176,14 @@ async fn stalled_handshakes_do_not_block_other_sources() {
 
 #[tokio::test]
 async fn ca_is_rotated_without_downtime() {
-    let (old, new) = (TestCa::new("old"), TestCa::new("new"));
-    let senders = [1, 2].map(|node| watch::Sender::new(old.credentials(node, &[])));
+    let (old_ca, new_ca) = (TestCa::new("old"), TestCa::new("new"));
+    let senders = [1, 2].map(|node| watch::Sender::new(old_ca.credentials(node, &[])));
     let options = |node: usize| Options {
         tls: Some(Tls::new(senders[node - 1].subscribe())),
         ..peer_options(node as u64)
     };
     let (server, _) = start_server(options(2), ANY_PORT).await;
-    let long_lived = client_for_node(options(1), 2, server.address());
+    let long_lived_client = client_for_node(options(1), 2, server.address());
     let steps: [RotationStep; 3] = [
         |old, new, node| old.credentials(node, &[new]),
         |old, new, node| new.credentials(node, &[old]),
@@ -191,18 +191,18 @@ async fn ca_is_rotated_without_downtime() {
     ];
     for (step, credentials) in steps.into_iter().enumerate() {
         for node in [2, 1] {
-            senders[node - 1].send_replace(credentials(&old, &new, node as u64));
-            let fresh = client_for_node(options(1), 2, server.address());
-            assert_eq!(call_echo(&fresh, 2).await, Ok(()), "step {step}, node {node}");
-            assert_eq!(call_echo(&long_lived, 2).await, Ok(()), "step {step}, node {node}");
-            fresh.shutdown().await;
+            senders[node - 1].send_replace(credentials(&old_ca, &new_ca, node as u64));
+            let fresh_client = client_for_node(options(1), 2, server.address());
+            assert_eq!(call_echo(&fresh_client, 2).await, Ok(()), "step {step}, node {node}");
+            assert_eq!(call_echo(&long_lived_client, 2).await, Ok(()), "step {step}, node {node}");
+            fresh_client.shutdown().await;
         }
     }
-    senders[0].send_replace(old.credentials(1, &[&new]));
+    senders[0].send_replace(old_ca.credentials(1, &[&new_ca]));
     let old_ca_client = client_for_node(options(1), 2, server.address());
     assert!(call_echo(&old_ca_client, 2).await.is_err(), "the old CA is no longer trusted");
     assert_eq!(server.counters().connects(), 7, "the first connection stayed open");
     old_ca_client.shutdown().await;
-    long_lived.shutdown().await;
+    long_lived_client.shutdown().await;
     server.shutdown().await;
 }

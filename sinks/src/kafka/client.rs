@@ -42,7 +42,7 @@ const PRODUCER_SETTINGS: [(&str, &str); 12] = [
 ];
 
 /// Creates a client, which connects in the background. It blocks while it reads the TLS files.
-pub(super) fn create(client_id: &str, options: &Options) -> Result<KafkaClient, SendError> {
+pub(super) fn create_client(client_id: &str, options: &Options) -> Result<KafkaClient, SendError> {
     let mut config = ClientConfig::new();
     for (key, value) in PRODUCER_SETTINGS {
         config.set(key, value);

@@ -48,31 +48,38 @@ pub struct Producer {
 struct SharedProducerState {
     client_id: String,
     options: Options,
-    current: Mutex<Option<Arc<Connection>>>,
+    current_connection: Mutex<Option<Arc<Connection>>>,
     /// Each connection holds a clone until it has closed. See [`WaitForCloseGuard`].
-    open: std::sync::mpsc::Sender<Infallible>,
+    keep_open_sender: std::sync::mpsc::Sender<Infallible>,
 }
 
 impl SharedProducerState {
-    fn current(&self) -> MutexGuard<'_, Option<Arc<Connection>>> {
-        self.current.lock().expect("no holder of the lock panics")
+    fn lock_connection(&self) -> MutexGuard<'_, Option<Arc<Connection>>> {
+        self.current_connection.lock().expect("no holder of the lock panics")
     }
 
     fn connect(&self) -> Result<Arc<Connection>, SendError> {
-        let mut current = self.current();
+        let mut current = self.lock_connection();
         if let Some(connection) = &*current {
             return Ok(Arc::clone(connection));
         }
-        let connection =
-            Connection(Some((client::create(&self.client_id, &self.options)?, self.open.clone())));
+        let connection = Connection(Some((
+            client::create_client(&self.client_id, &self.options)?,
+            self.keep_open_sender.clone(),
+        )));
         Ok(Arc::clone(current.insert(Arc::new(connection))))
     }
 }
 
 impl Producer {
     pub fn new(client_id: String, options: Options) -> Producer {
-        let (open, closed) = std::sync::mpsc::channel();
-        let shared = Arc::new(SharedProducerState { client_id, options, current: Mutex::default(), open });
+        let (keep_open_sender, closed) = std::sync::mpsc::channel();
+        let shared = Arc::new(SharedProducerState {
+            client_id,
+            options,
+            current_connection: Mutex::default(),
+            keep_open_sender,
+        });
         Producer { shared, _close_guard: WaitForCloseGuard(Mutex::new(closed)) }
     }
 
@@ -206,7 +213,7 @@ struct SendAttempt<'a> {
 impl Drop for SendAttempt<'_> {
     fn drop(&mut self) {
         if !self.has_succeeded {
-            self.shared.current().take_if(|current| Arc::ptr_eq(current, &self.connection));
+            self.shared.lock_connection().take_if(|current| Arc::ptr_eq(current, &self.connection));
         }
     }
 }

@@ -39,20 +39,20 @@ pub(super) async fn run(
     database: &Database,
     writer: &WriterIdentity,
     shard: ShardId,
-    state: &impl ReplicaReader,
+    replica: &impl ReplicaReader,
 ) -> Result<u64, Error> {
     let transaction = database.begin().await?;
-    let stored = ShardCursor::lock(&transaction, writer, shard).await?.ok_or(Error::CursorMoved)?;
-    stored.check_not_ahead_of(state.snapshot().await?.event_sequence())?;
+    let stored_cursor = ShardCursor::lock(&transaction, writer, shard).await?.ok_or(Error::CursorMoved)?;
+    stored_cursor.check_not_ahead_of(replica.snapshot().await?.event_sequence())?;
     let id = transaction.execute(&Statement::new("SELECT txid_current()")).await?[0].get(0);
-    ShardCursor { sequence: None, backfill_id: Some(id), ..stored }
+    ShardCursor { sequence: None, backfill_id: Some(id), ..stored_cursor }
         .store(&transaction, writer, shard)
         .await?;
     transaction.commit().await?;
-    debug!(sink = writer.sink, %shard, "backfilling PostgreSQL");
+    debug!(sink = writer.sink_name, %shard, "backfilling PostgreSQL");
 
     let backfill = Backfill { database, writer, shard, id };
-    let snapshot = backfill.copy_archive(state).await?;
+    let snapshot = backfill.copy_archive(replica).await?;
     let (sequence, erasures) = (snapshot.event_sequence(), snapshot.erased_buyers());
     backfill.copy_in_memory_state(snapshot).await?;
     for table in rows::BUYER_TABLES.into_iter().filter(|_| !erasures.is_empty()) {
@@ -65,7 +65,7 @@ pub(super) async fn run(
         .store(&transaction, writer, shard)
         .await?;
     transaction.commit().await?;
-    info!(sink = writer.sink, %shard, sequence, "backfilled PostgreSQL");
+    info!(sink = writer.sink_name, %shard, sequence, "backfilled PostgreSQL");
     Ok(sequence)
 }
 
@@ -98,26 +98,26 @@ impl Backfill<'_> {
     }
 
     /// Copies the archived orders, and returns a snapshot whose archive files have all been copied.
-    async fn copy_archive(&self, state: &impl ReplicaReader) -> Result<StateSnapshot, Error> {
-        let mut copied = BTreeSet::new();
+    async fn copy_archive(&self, replica: &impl ReplicaReader) -> Result<StateSnapshot, Error> {
+        let mut copied_file_numbers = BTreeSet::new();
         'snapshots: loop {
-            let snapshot = state.snapshot().await?;
+            let snapshot = replica.snapshot().await?;
             let (sequence, erasures) = (snapshot.event_sequence(), snapshot.erased_buyers());
             for file in snapshot.archive_manifest().files() {
                 let number = file.id.number;
-                if copied.contains(&number) {
+                if copied_file_numbers.contains(&number) {
                     continue;
                 }
-                let orders = match state.read_archive_file(file, &erasures).await {
+                let orders = match replica.read_archive_file(file, &erasures).await {
                     Ok(orders) => orders,
                     // The file was rewritten and deleted. Continue with a newer snapshot, which has any
                     // orders that moved out of the file.
-                    Err(_) if state.snapshot().await?.archive_manifest().file(number) != Some(file) => {
+                    Err(_) if replica.snapshot().await?.archive_manifest().file(number) != Some(file) => {
                         continue 'snapshots;
                     }
                     Err(error) => return Err(error),
                 };
-                let (cluster, shard) = (self.writer.cluster.clone(), self.shard);
+                let (cluster, shard) = (self.writer.cluster_name.clone(), self.shard);
                 let statements = spawn_blocking(move || {
                     let refunds = orders.iter().flat_map(ArchivedOrder::refund_views);
                     let orders =
@@ -125,14 +125,15 @@ impl Backfill<'_> {
                     Vec::from_iter(orders.chain(upsert_statements(&cluster, shard, sequence, refunds)))
                 });
                 self.write(sequence, &statements.await.map_err(interrupted_error)?).await?;
-                copied.insert(number);
+                copied_file_numbers.insert(number);
             }
             return Ok(snapshot);
         }
     }
 
     async fn copy_in_memory_state(&self, snapshot: StateSnapshot) -> Result<(), Error> {
-        let (cluster, shard, sequence) = (self.writer.cluster.clone(), self.shard, snapshot.event_sequence());
+        let (cluster, shard, sequence) =
+            (self.writer.cluster_name.clone(), self.shard, snapshot.event_sequence());
         let (sender, mut receiver) = mpsc::channel(1);
         // The thread ends early if the receiver is dropped.
         let producer = spawn_blocking(move || {
@@ -161,7 +162,8 @@ impl Backfill<'_> {
         sequence: u64,
         erasures: &ErasedBuyers,
     ) -> Result<(), Error> {
-        let (cluster, mut after) = (&self.writer.cluster, "00000000-0000-0000-0000-000000000000".to_owned());
+        let (cluster, mut after) =
+            (&self.writer.cluster_name, "00000000-0000-0000-0000-000000000000".to_owned());
         loop {
             let scan = Statement::new(format!(
                 "WITH page AS (
@@ -203,7 +205,8 @@ impl Backfill<'_> {
                 sequence = CASE stored.cluster WHEN $3 THEN $2 ELSE stored.sequence END
             FROM ended WHERE stored.id = ended.id RETURNING true"
         ));
-        let update = update.bind_number(self.shard.0).bind_number(sequence).bind_text(&self.writer.cluster);
+        let update =
+            update.bind_number(self.shard.0).bind_number(sequence).bind_text(&self.writer.cluster_name);
         loop {
             let (transaction, _) = self.begin_transaction(sequence).await?;
             let count = transaction.execute(&update).await?.len();

@@ -12,7 +12,7 @@ use tokio_postgres::Row;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::{Error, Options, tls};
+use super::{ConnectionOptions, Error, tls};
 
 const CONNECTIONS_MAX: usize = 4;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -71,7 +71,7 @@ pub(super) struct Database {
 }
 
 impl Database {
-    pub(super) fn new(options: &Options) -> Result<Database, Error> {
+    pub(super) fn new(options: &ConnectionOptions) -> Result<Database, Error> {
         let mut config = (*options.config).clone();
         if config.get_connect_timeout().is_none() {
             config.connect_timeout(CONNECT_TIMEOUT);

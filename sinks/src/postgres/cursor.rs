@@ -14,8 +14,8 @@ pub struct WriterIdentity {
     /// A random id that is chosen for each new cluster. A cluster restored from a backup keeps it.
     pub cluster_origin_id: String,
     /// The cluster's name. A cluster restored from a backup has a new name.
-    pub cluster: String,
-    pub sink: String,
+    pub cluster_name: String,
+    pub sink_name: String,
 }
 
 impl WriterIdentity {
@@ -24,8 +24,8 @@ impl WriterIdentity {
     pub(super) async fn claim_schema(&self, transaction: &Transaction<'_>) -> Result<(), Error> {
         let insert = "INSERT INTO flashsale.writer (origin, cluster, sink) VALUES ($1, $2, $3)
             ON CONFLICT DO NOTHING";
-        let insert = Statement::new(insert).bind_text(&self.cluster_origin_id).bind_text(&self.cluster);
-        transaction.execute(&insert.bind_text(&self.sink)).await?;
+        let insert = Statement::new(insert).bind_text(&self.cluster_origin_id).bind_text(&self.cluster_name);
+        transaction.execute(&insert.bind_text(&self.sink_name)).await?;
         let select = Statement::new("SELECT origin, cluster, sink, former_clusters FROM flashsale.writer");
         let row = transaction.execute(&select).await?.pop().ok_or(Error::CursorMoved)?;
         let (origin, cluster, sink): (&str, &str, &str) = (row.get(0), row.get(1), row.get(2));
@@ -34,23 +34,23 @@ impl WriterIdentity {
                 "belongs to another cluster, named {cluster}; use another database, or discard that \
                  cluster's rows with `DROP SCHEMA flashsale CASCADE`"
             )
-        } else if row.get::<_, Vec<String>>(3).contains(&self.cluster) {
+        } else if row.get::<_, Vec<String>>(3).contains(&self.cluster_name) {
             format!(
                 "was taken over by the restored cluster {cluster}; remove the sink from one of the clusters, \
                  and to continue with this one, run `UPDATE flashsale.writer SET former_clusters = '{{}}'`"
             )
-        } else if sink != self.sink {
+        } else if sink != self.sink_name {
             format!(
                 "belongs to the sink {sink}; give each sink its own database, or if the sink was renamed, \
                  run `UPDATE flashsale.writer SET sink = '{}'`",
-                self.sink
+                self.sink_name
             )
         } else {
-            if cluster != self.cluster {
+            if cluster != self.cluster_name {
                 warn!(sink, previous_cluster = cluster, "taking over the PostgreSQL schema after a restore");
                 let update =
                     "UPDATE flashsale.writer SET cluster = $1, former_clusters = former_clusters || cluster";
-                transaction.execute(&Statement::new(update).bind_text(&self.cluster)).await?;
+                transaction.execute(&Statement::new(update).bind_text(&self.cluster_name)).await?;
                 transaction.execute(&Statement::new("DELETE FROM flashsale.cursors")).await?;
             }
             return Ok(());
@@ -61,7 +61,7 @@ impl WriterIdentity {
     /// Returns the id that marks a cursor as this writer's. It is stored in the `history` column of
     /// `flashsale.cursors`.
     fn cursor_owner_id(&self) -> String {
-        format!("{}/{}/{}", self.cluster_origin_id, self.cluster, self.sink)
+        format!("{}/{}/{}", self.cluster_origin_id, self.cluster_name, self.sink_name)
     }
 }
 

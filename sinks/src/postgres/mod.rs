@@ -20,7 +20,7 @@ use cursor::ShardCursor;
 pub use cursor::WriterIdentity;
 use engine::{Event, ShardId};
 pub use error::Error;
-pub use options::{InvalidUrl, Options};
+pub use options::{ConnectionOptions, InvalidConnectionString};
 use tokio::sync::Semaphore;
 
 /// Maximum events per transaction. Larger batches are hardly faster, and hold more memory.
@@ -47,7 +47,7 @@ pub struct Sink {
 
 impl Sink {
     /// Reads the TLS certificate files, but does not connect to the database.
-    pub fn new(options: &Options) -> Result<Sink, Error> {
+    pub fn new(options: &ConnectionOptions) -> Result<Sink, Error> {
         Ok(Sink {
             database: Database::new(options)?,
             backfill_permits: Semaphore::new(CONCURRENT_BACKFILLS_MAX),
@@ -60,7 +60,7 @@ impl Sink {
         &self,
         writer: &WriterIdentity,
         acknowledged: EventPosition,
-        state: &impl ReplicaReader,
+        replica: &impl ReplicaReader,
     ) -> Result<u64, Error> {
         let EventPosition { shard, sequence, replay_count } = acknowledged;
         let transaction = self.database.begin().await?;
@@ -68,7 +68,7 @@ impl Sink {
         schema::lock_and_migrate(&transaction, is_full_replay).await?;
         writer.claim_schema(&transaction).await?;
         let stored = ShardCursor::lock(&transaction, writer, shard).await?.unwrap_or_default();
-        stored.check_not_ahead_of(state.snapshot().await?.event_sequence())?;
+        stored.check_not_ahead_of(replica.snapshot().await?.event_sequence())?;
         let resume_after = match stored.sequence {
             // The database is behind, because an operator skipped events or commits were lost. Backfill it.
             Some(applied) if applied < sequence => None,
@@ -82,7 +82,7 @@ impl Sink {
             Some(sequence) => Ok(sequence),
             None => {
                 let _permit = self.backfill_permits.acquire().await;
-                backfill::run(&self.database, writer, shard, state).await
+                backfill::run(&self.database, writer, shard, replica).await
             }
         }
     }
@@ -128,7 +128,7 @@ impl Sink {
         after: EventPosition,
         events: &[Event],
     ) -> Result<(), Error> {
-        let statements = rows::statements_for_events(&writer.cluster, after.shard, events);
+        let statements = rows::statements_for_events(&writer.cluster_name, after.shard, events);
         let transaction = self.database.begin().await?;
         let stored = ShardCursor::lock(&transaction, writer, after.shard).await?.unwrap_or_default();
         if !stored.is_at(after) {

@@ -30,7 +30,7 @@ const IGNORED_PARAMETERS: [&str; 5] = ["pgbouncer", "supa", "connection_limit", 
 
 /// A parsed connection string, given either as a URL or as `key=value` pairs.
 #[derive(Clone)]
-pub struct Options {
+pub struct ConnectionOptions {
     pub(super) config: Box<Config>,
     pub(super) cert_verification: CertVerification,
     /// The trusted CA certificates. `None` means those of the operating system.
@@ -50,20 +50,20 @@ pub(super) enum CertVerification {
 /// An invalid connection string. The message quotes no part of it, because any part could be a password.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct InvalidUrl(String);
+pub struct InvalidConnectionString(String);
 
-fn invalid_url(message: &str) -> InvalidUrl {
-    InvalidUrl(message.to_owned())
+fn connection_string_error(message: &str) -> InvalidConnectionString {
+    InvalidConnectionString(message.to_owned())
 }
 
-fn malformed_url() -> InvalidUrl {
-    invalid_url(
+fn syntax_error() -> InvalidConnectionString {
+    connection_string_error(
         "expected postgres://USER:PASSWORD@HOST:PORT/DATABASE or `host=HOST user=USER ...`; in a URL, \
          percent-encode any / or ? in the password (%2F, %3F)",
     )
 }
 
-impl Options {
+impl ConnectionOptions {
     /// Returns the hosts and ports, for use in log and error messages.
     pub(super) fn address(&self) -> String {
         let ports = self.config.get_ports();
@@ -79,19 +79,19 @@ impl Options {
     }
 }
 
-impl fmt::Debug for Options {
+impl fmt::Debug for ConnectionOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Options").field("address", &self.address()).finish_non_exhaustive()
     }
 }
 
-impl FromStr for Options {
-    type Err = InvalidUrl;
+impl FromStr for ConnectionOptions {
+    type Err = InvalidConnectionString;
 
-    fn from_str(text: &str) -> Result<Options, InvalidUrl> {
+    fn from_str(text: &str) -> Result<ConnectionOptions, InvalidConnectionString> {
         let text = text.trim();
         let url = ["postgres://", "postgresql://"].iter().find_map(|scheme| text.strip_prefix(scheme));
-        let parameters = url.map_or_else(|| split_pairs(text), split_url).ok_or_else(malformed_url)?;
+        let parameters = url.map_or_else(|| split_pairs(text), split_url).ok_or_else(syntax_error)?;
         // As in libpq, the last occurrence of a parameter applies.
         let find = |name: &str| {
             let (_, value) = parameters.iter().rfind(|(key, _)| key == name)?;
@@ -104,7 +104,7 @@ impl FromStr for Options {
         };
         if !parameters.iter().all(|(key, _)| is_known(key)) {
             let supported = DRIVER_PARAMETERS.join(", ");
-            return Err(InvalidUrl(format!(
+            return Err(InvalidConnectionString(format!(
                 "a parameter is not supported; use only sslmode, sslrootcert, sslcert, sslkey, {supported}"
             )));
         }
@@ -112,7 +112,7 @@ impl FromStr for Options {
         // URLs made for Prisma contain `schema=public`. Accept that value, although the tables are always
         // created in the schema `flashsale`.
         if find("schema").is_some_and(|schema| !["public", "flashsale"].contains(&schema)) {
-            return Err(InvalidUrl(
+            return Err(InvalidConnectionString(
                 "the tables are always in the schema flashsale; remove `schema`".to_owned(),
             ));
         }
@@ -121,13 +121,16 @@ impl FromStr for Options {
         for (key, value) in DRIVER_PARAMETERS.iter().filter_map(|key| Some((key, find(key)?))) {
             let pair = format!("{key}='{}' ", value.replace('\\', "\\\\").replace('\'', "\\'"));
             if pair.parse::<Config>().is_err() {
-                return Err(InvalidUrl(format!("the value of `{key}` is invalid; {}", malformed_url())));
+                return Err(InvalidConnectionString(format!(
+                    "the value of `{key}` is invalid; {}",
+                    syntax_error()
+                )));
             }
             pairs += &pair;
         }
-        let mut config: Config = pairs.parse().map_err(|_| malformed_url())?;
+        let mut config: Config = pairs.parse().map_err(|_| syntax_error())?;
         if config.get_hosts().is_empty() {
-            return Err(InvalidUrl(format!("the host is missing; {}", malformed_url())));
+            return Err(InvalidConnectionString(format!("the host is missing; {}", syntax_error())));
         }
 
         let has_system_roots = find("sslrootcert") == Some("system");
@@ -136,20 +139,26 @@ impl FromStr for Options {
             _ if has_system_roots => "verify-full",
             None | Some("false") => "prefer",
             Some("true") => "require",
-            Some(_) => return Err(invalid_url("`ssl` must be true or false; see also `sslmode`")),
+            Some(_) => {
+                return Err(connection_string_error("`ssl` must be true or false; see also `sslmode`"));
+            }
         };
         let (mode, cert_verification) = match (find("sslmode").unwrap_or(default_mode), &root_certificates) {
             ("verify-full", _) => (SslMode::Require, CertVerification::IssuerAndHost),
-            _ if has_system_roots => return Err(invalid_url("sslrootcert=system needs sslmode=verify-full")),
+            _ if has_system_roots => {
+                return Err(connection_string_error("sslrootcert=system needs sslmode=verify-full"));
+            }
             ("disable", _) => (SslMode::Disable, CertVerification::None),
             ("allow" | "prefer", _) => (SslMode::Prefer, CertVerification::None),
             ("require", None) => (SslMode::Require, CertVerification::None),
             ("require" | "verify-ca", Some(_)) => (SslMode::Require, CertVerification::Issuer),
             ("verify-ca", None) => {
-                return Err(invalid_url("sslmode=verify-ca needs sslrootcert=PATH, the CA's certificate"));
+                return Err(connection_string_error(
+                    "sslmode=verify-ca needs sslrootcert=PATH, the CA's certificate",
+                ));
             }
             _ => {
-                return Err(invalid_url(
+                return Err(connection_string_error(
                     "sslmode must be disable, prefer, require, verify-ca or verify-full",
                 ));
             }
@@ -160,9 +169,14 @@ impl FromStr for Options {
         let client_identity = match (find("sslcert"), find("sslkey")) {
             (Some(certificate), Some(key)) => Some((certificate.into(), key.into())),
             (None, None) => None,
-            _ => return Err(invalid_url("set both sslcert and sslkey, or neither")),
+            _ => return Err(connection_string_error("set both sslcert and sslkey, or neither")),
         };
-        Ok(Options { config: Box::new(config), cert_verification, root_certificates, client_identity })
+        Ok(ConnectionOptions {
+            config: Box::new(config),
+            cert_verification,
+            root_certificates,
+            client_identity,
+        })
     }
 }
 
@@ -226,12 +240,12 @@ mod tests {
 
     use super::*;
 
-    fn parse(text: &str) -> Options {
+    fn parse(text: &str) -> ConnectionOptions {
         text.parse().unwrap_or_else(|error| panic!("{text}: {error}"))
     }
 
     #[test]
-    fn accepts_connection_strings_as_providers_write_them() {
+    fn accepts_connection_strings_from_hosting_providers() {
         for (text, address, user, password) in [
             ("postgres://shop:p%40+&=@db/shop\n", "db:5432", "shop", "p@+&="),
             ("postgresql://a@azure:p@ss#@db:6543/x?pgbouncer=true", "db:6543", "a@azure", "p@ss#"),
@@ -272,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_name_the_remedy_and_quote_nothing() {
+    fn errors_explain_the_fix_without_quoting_the_input() {
         for (text, remedy) in [
             ("mysql://u:hunter2@db/x?a=b", "expected postgres://"),
             ("postgres://u:12/hunter2@db/x", "percent-encode"),
@@ -287,7 +301,7 @@ mod tests {
             ("host=db sslmode=require sslrootcert=system", "needs sslmode=verify-full"),
             ("host=db sslkey=key.pem", "both sslcert and sslkey"),
         ] {
-            let error = text.parse::<Options>().expect_err(text).to_string();
+            let error = text.parse::<ConnectionOptions>().expect_err(text).to_string();
             assert!(error.contains(remedy) && !error.contains("hunter"), "{text}: {error}");
         }
         assert!(!format!("{:?}", parse("postgres://u:hunter2@db")).contains("hunter"));
@@ -296,7 +310,7 @@ mod tests {
     proptest! {
         #[test]
         fn parsing_arbitrary_text_never_panics(text in r"(postgres://)?(host|port|[a1é@:/?&=%,'\\ \[\]]){0,24}") {
-            let _ = text.parse::<Options>().map(|options| options.address());
+            let _ = text.parse::<ConnectionOptions>().map(|options| options.address());
         }
 
         #[test]

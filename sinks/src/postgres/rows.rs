@@ -78,7 +78,7 @@ pub(super) fn upsert_statement<'a, R: TableRow>(
                 statement.bind(Vec::from_iter(views.map(|view| value(view).map(to_bigint))), Type::INT8_ARRAY)
             }
             Column::Time(_, value) => {
-                let times = views.map(|view| value(view).map(system_time));
+                let times = views.map(|view| value(view).map(to_system_time));
                 statement.bind(Vec::from_iter(times), Type::TIMESTAMPTZ_ARRAY)
             }
         };
@@ -155,6 +155,6 @@ pub(super) fn erasure_statement(
     })
 }
 
-fn system_time(time: UnixMillis) -> SystemTime {
+fn to_system_time(time: UnixMillis) -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_millis(time.min(TIME_MAX).0)
 }

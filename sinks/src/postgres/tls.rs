@@ -11,9 +11,9 @@ use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 
-use super::options::{CertVerification, Options};
+use super::options::{CertVerification, ConnectionOptions};
 
-pub(super) fn client_config(options: &Options) -> Result<ClientConfig, String> {
+pub(super) fn client_config(options: &ConnectionOptions) -> Result<ClientConfig, String> {
     let trusted_certificates = match (options.cert_verification, &options.root_certificates) {
         (CertVerification::None, _) => Vec::new(),
         (_, Some(path)) => read_certificates("sslrootcert", path)?,

@@ -24,7 +24,7 @@ const SNAPSHOT_ATTEMPTS_MAX: u32 = 8;
 const EVENT_GAP_ATTEMPTS_MAX: u32 = 3;
 /// Delay before the next attempt when the leader still has to rewrite a file of archived orders. It is
 /// multiplied by the number of attempts so far.
-const REWRITE_DELAY: Duration = Duration::from_secs(1);
+const ARCHIVE_REWRITE_DELAY: Duration = Duration::from_secs(1);
 /// Delay before the next cut, so that stock transfers between lanes can finish.
 const CUT_RETRY_DELAY: Duration = Duration::from_millis(500);
 
@@ -54,8 +54,8 @@ impl<'a> BackupDownload<'a> {
     }
 
     pub(super) async fn run(mut self) -> Result<Vec<manifest::ManifestShard>, Error> {
-        for attempts in 1.. {
-            match self.download_from_cut(attempts).await {
+        for attempt_number in 1.. {
+            match self.download_from_cut(attempt_number).await {
                 Ok(true) => break,
                 Ok(false) => {}
                 // A product was split into lanes during the backup, a leader changed, or a node failed before
@@ -63,7 +63,7 @@ impl<'a> BackupDownload<'a> {
                 Err(Error::Backup(
                     error @ (backup::Error::InconsistentLanes { .. }
                     | backup::Error::NamedSnapshotLost { .. }),
-                )) if attempts < SNAPSHOT_ATTEMPTS_MAX => {
+                )) if attempt_number < SNAPSHOT_ATTEMPTS_MAX => {
                     output::print_note(format!(
                         "starting again with the shards that have lanes, after: {error}"
                     ));
@@ -78,7 +78,7 @@ impl<'a> BackupDownload<'a> {
 
     /// Takes a cut and downloads its shards, then every other shard that is not complete yet. Returns `false`
     /// if a newer cut is needed.
-    async fn download_from_cut(&mut self, attempts: u32) -> Result<bool, Error> {
+    async fn download_from_cut(&mut self, attempt_number: u32) -> Result<bool, Error> {
         let cut = match self.api.call(ApiRequest::post("/v1/cluster/cuts", None)).await {
             Ok(reply) => reply.json::<ConsistentCut>()?.shards,
             // A server release without this route does not support lanes, so it needs no cut.
@@ -86,17 +86,17 @@ impl<'a> BackupDownload<'a> {
             Err(error) => return Err(error),
         };
         let named_snapshots = cut.into_iter().map(|shard| (shard.id, Some(shard.capture))).collect();
-        if !self.download_shards(named_snapshots, attempts).await? {
+        if !self.download_shards(named_snapshots, attempt_number).await? {
             return Ok(false);
         }
         for shard in 0..self.shard_count {
-            let mut attempts = 0;
+            let mut shard_attempt_number = 0;
             while !self.completed_shards.contains_key(&shard) {
-                attempts += 1;
-                self.download_shards(vec![(shard, None)], attempts).await?;
+                shard_attempt_number += 1;
+                self.download_shards(vec![(shard, None)], shard_attempt_number).await?;
             }
         }
-        backup::lanes::check_lanes_consistent(self.completed_shards.values())?;
+        backup::stock_consistency::check_lanes_consistent(self.completed_shards.values())?;
         Ok(true)
     }
 
@@ -118,17 +118,20 @@ impl<'a> BackupDownload<'a> {
         }
         // If the leader still has to rewrite one archive file, download the other files anyway. The next
         // attempt is then short, so another file is less likely to need a rewrite in the meantime.
-        let mut outdated = None;
+        let mut outdated_file = None;
         for (download, snapshot) in &snapshots {
-            outdated =
-                download.download_archive(snapshot).await?.map(|file| (download.shard, file)).or(outdated);
+            outdated_file = download
+                .download_archive(snapshot)
+                .await?
+                .map(|file| (download.shard, file))
+                .or(outdated_file);
         }
-        if let Some((shard, file)) = outdated {
+        if let Some((shard, file)) = outdated_file {
             if attempts >= SNAPSHOT_ATTEMPTS_MAX {
                 return Err(backup::Error::ArchiveChanging { shard, file, attempts }.into());
             }
             output::print_note(format!("shard {shard}: waiting for the rewrite of an archive file"));
-            tokio::time::sleep(REWRITE_DELAY * attempts).await;
+            tokio::time::sleep(ARCHIVE_REWRITE_DELAY * attempts).await;
             return Ok(false);
         }
         for (download, snapshot) in snapshots.iter().filter(|(_, snapshot)| snapshot.needs_journal) {

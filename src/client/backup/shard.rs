@@ -158,13 +158,14 @@ impl ShardDownload<'_> {
     }
 
     /// Downloads a response of at most a few megabytes into memory. Error messages refer to it as `what`.
-    async fn fetch_bytes(&self, call: &ApiRequest, what: &str) -> Result<Vec<u8>, Error> {
+    async fn fetch_bytes(&self, call: &ApiRequest, description: &str) -> Result<Vec<u8>, Error> {
         let path = self.out_dir.join(DOWNLOAD_FILE);
         let downloaded = self.api.download(call, &path).await.map_err(|error| match error {
-            Error::NoResponse { reasons } => {
-                backup::Error::DownloadFailed { what: format!("{what} of shard {}", self.shard), reasons }
-                    .into()
+            Error::NoResponse { reasons } => backup::Error::DownloadFailed {
+                what: format!("{description} of shard {}", self.shard),
+                reasons,
             }
+            .into(),
             error => error,
         });
         let bytes =

@@ -83,7 +83,7 @@ impl MetadataKeyCounts {
 
     /// Returns up to `METADATA_COLUMNS_MAX` keys, the most frequent first. Keys with equal counts are sorted
     /// by name.
-    pub(super) fn most_frequent(self) -> Vec<String> {
+    pub(super) fn most_frequent_keys(self) -> Vec<String> {
         let mut counts: Vec<_> = self.0.into_iter().collect();
         counts.sort_by_key(|&(_, count)| Reverse(count));
         counts.into_iter().take(METADATA_COLUMNS_MAX).map(|(key, _)| key).collect()
@@ -223,7 +223,7 @@ mod tests {
             }
             assert!(counts.0.len() <= COUNTED_KEYS_MAX);
         }
-        let keys = counts.most_frequent();
+        let keys = counts.most_frequent_keys();
         assert_eq!((keys[0].as_str(), keys.len()), ("street", METADATA_COLUMNS_MAX));
     }
 }

@@ -71,9 +71,9 @@ impl OrderExport {
     /// like a sale without orders.
     async fn check_group_has_products(&self) -> Result<(), Error> {
         let Some(group) = &self.filter.group else { return Ok(()) };
-        let call =
+        let request =
             ApiRequest::get("/v1/products").query("group", Some(group)).query("consistent", Some("true"));
-        if Paginator::new(&self.api, call).next::<Value>().await?.unwrap_or_default().is_empty() {
+        if Paginator::new(&self.api, request).next_page::<Value>().await?.unwrap_or_default().is_empty() {
             return Err(Error::Usage(format!("group {group} has no products; see `flashsale product list`")));
         }
         Ok(())
@@ -102,13 +102,14 @@ impl OrderExport {
                 Ok(())
             })
             .await?;
-            options.metadata_keys = counts.most_frequent();
+            options.metadata_keys = counts.most_frequent_keys();
         }
         let output_error = |source| Error::WriteStdout { source };
-        let mut sheet = OrderCsvWriter::start(io::stdout(), io::stdout().is_terminal(), options, zone)
+        let mut writer = OrderCsvWriter::start(io::stdout(), io::stdout().is_terminal(), options, zone)
             .map_err(output_error)?;
-        let count = self.for_each_order(|order, created_at, _| sheet.write_order(&order, created_at)).await?;
-        sheet.finish().map_err(output_error)?;
+        let count =
+            self.for_each_order(|order, created_at, _| writer.write_order(&order, created_at)).await?;
+        writer.finish().map_err(output_error)?;
         Ok(count)
     }
 
@@ -122,7 +123,7 @@ impl OrderExport {
         let mut pages =
             Paginator::new(&self.api, self.filter.list_request().query("consistent", Some("true")));
         let mut count = 0;
-        while let Some(page) = pages.next::<OrderDetails>().await? {
+        while let Some(page) = pages.next_page::<OrderDetails>().await? {
             for (details, json) in page {
                 let invalid = |error| Error::InvalidResponse {
                     url: "a node".to_owned(),

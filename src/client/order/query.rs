@@ -7,8 +7,8 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::client::reply::ApiResponse;
-use crate::client::{ApiClient, ApiRequest, Error, ListPage, Order, path};
+use crate::client::api_response::ApiResponse;
+use crate::client::{ApiClient, ApiRequest, Error, ListPage, Order, url_path};
 
 const RATE_LIMIT_PAUSE: Duration = Duration::from_millis(500);
 /// Maximum retries after status 429, enough to outlast a per-minute rate limit.
@@ -70,14 +70,15 @@ pub(crate) struct OrderFilter {
 
 impl OrderFilter {
     pub(super) fn list_request(&self) -> ApiRequest {
-        let call = match (&self.product, &self.buyer) {
+        let request = match (&self.product, &self.buyer) {
             (Some(product), buyer) => {
-                ApiRequest::get(path::product_path(product, "/orders")).query("buyer_id", buyer.as_ref())
+                ApiRequest::get(url_path::product_path(product, "/orders")).query("buyer_id", buyer.as_ref())
             }
             (None, Some(buyer)) => ApiRequest::get("/v1/orders").header("Buyer-Id", buyer),
             (None, None) => ApiRequest::get("/v1/orders"),
         };
-        call.query("group", self.group.as_ref())
+        request
+            .query("group", self.group.as_ref())
             .query("status", self.status.as_ref())
             .query("reference", self.reference.as_ref())
     }
@@ -92,18 +93,18 @@ pub(super) struct Paginator<'a> {
 }
 
 impl Paginator<'_> {
-    pub(super) fn new(api: &ApiClient, list_call: ApiRequest) -> Paginator<'_> {
-        let first_request = list_call.query("limit", Some("100"));
+    pub(super) fn new(api: &ApiClient, list_request: ApiRequest) -> Paginator<'_> {
+        let first_request = list_request.query("limit", Some("100"));
         Paginator { api, next_request: Some(first_request.clone()), first_request }
     }
 
     /// Returns the next page. Each item comes with its JSON, which may have fields that `T` lacks.
-    pub(super) async fn next<T: DeserializeOwned>(&mut self) -> Result<Option<Vec<(T, Value)>>, Error> {
-        let Some(call) = self.next_request.take() else { return Ok(None) };
-        let reply = self.fetch(call).await?;
-        let url = reply.url.clone();
+    pub(super) async fn next_page<T: DeserializeOwned>(&mut self) -> Result<Option<Vec<(T, Value)>>, Error> {
+        let Some(request) = self.next_request.take() else { return Ok(None) };
+        let response = self.fetch(request).await?;
+        let url = response.url.clone();
         let invalid = |reason: String| Error::InvalidResponse { url: url.clone(), reason };
-        let page: ListPage<Value> = reply.json()?;
+        let page: ListPage<Value> = response.json()?;
         if page.has_more {
             let cursor = page.next_cursor.ok_or_else(|| invalid("a page has no cursor".to_owned()))?;
             self.next_request = Some(self.first_request.clone().query("after", Some(cursor)));
@@ -114,13 +115,13 @@ impl Paginator<'_> {
 
     /// Sends `call`, retrying on 429. Read-only tokens are rate-limited by IP address, and fetching a long
     /// list exceeds the default limit.
-    async fn fetch(&self, call: ApiRequest) -> Result<ApiResponse, Error> {
+    async fn fetch(&self, request: ApiRequest) -> Result<ApiResponse, Error> {
         for _ in 0..RATE_LIMIT_RETRIES_MAX {
-            match self.api.call(call.clone()).await {
+            match self.api.call(request.clone()).await {
                 Err(Error::Refused { status: 429, .. }) => tokio::time::sleep(RATE_LIMIT_PAUSE).await,
                 result => return result,
             }
         }
-        self.api.call(call).await
+        self.api.call(request).await
     }
 }

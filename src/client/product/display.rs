@@ -38,7 +38,7 @@ pub(super) fn format_product(product: Product) -> String {
         ("closes", product.closes_at.unwrap_or_else(|| "never".to_owned())),
         ("revision", product.revision.to_string()),
     ];
-    let optional = [
+    let optional_rows = [
         ("per group", product.max_per_buyer_in_group.map(|units| units.to_string())),
         ("lanes", (product.lanes > 1).then(|| product.lanes.to_string())),
         ("hold edits", product.buyer_can_edit.then(|| "allowed for buyers".to_owned())),
@@ -49,7 +49,7 @@ pub(super) fn format_product(product: Product) -> String {
         ("image", product.image_url),
         ("description", product.description.as_deref().map(catalog::text::abbreviate)),
     ];
-    let optional = optional.into_iter().filter_map(|(name, value)| Some((name, value?)));
+    let present_optional_rows = optional_rows.into_iter().filter_map(|(name, value)| Some((name, value?)));
     let metadata = product.metadata.iter().map(|(key, value)| ("metadata", format!("{key}={value}")));
-    table::render_labeled_values(rows.into_iter().chain(optional).chain(metadata))
+    table::render_labeled_values(rows.into_iter().chain(present_optional_rows).chain(metadata))
 }

@@ -70,15 +70,15 @@ pub(crate) struct IfMatchArgs {
 }
 
 impl IfMatchArgs {
-    pub(super) fn add_if_match_header(&self, call: ApiRequest) -> ApiRequest {
+    pub(super) fn add_if_match_header(&self, request: ApiRequest) -> ApiRequest {
         match &self.if_match {
             // Quote a revision number to make it an ETag. Any other value is either an ETag already, or a
             // mistake that the server reports.
             Some(revision) if revision.parse::<u64>().is_ok() => {
-                call.header("If-Match", format!("\"{revision}\""))
+                request.header("If-Match", format!("\"{revision}\""))
             }
-            Some(etag) => call.header("If-Match", etag),
-            None => call,
+            Some(etag) => request.header("If-Match", etag),
+            None => request,
         }
     }
 }
@@ -99,26 +99,30 @@ pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
     if args.paused || (input["status"] == "paused" && body.get("paused").is_none()) {
         body["paused"] = true.into();
     }
-    let call = ApiRequest::put(product_path(&args.id, ""), body);
+    let request = ApiRequest::put(product_path(&args.id, ""), body);
     let is_show_output = input.get("id").or(input.get("revision")).is_some();
-    let call = if is_show_output && args.precondition.if_match.as_deref() != Some("*") {
-        add_overwrite_guard(&args, &input, call).await?
+    let guarded_request = if is_show_output && args.precondition.if_match.as_deref() != Some("*") {
+        add_overwrite_guard(&args, &input, request).await?
     } else {
-        args.precondition.add_if_match_header(call)
+        args.precondition.add_if_match_header(request)
     };
-    write_and_print(&args.target, &args.id, call).await
+    write_and_print(&args.target, &args.id, guarded_request).await
 }
 
 /// Adds a precondition to a PUT whose `input` is the output of `product show --json`, so that it cannot
 /// overwrite another product or undo a later edit.
-async fn add_overwrite_guard(args: &PutArgs, input: &Value, call: ApiRequest) -> Result<ApiRequest, Error> {
+async fn add_overwrite_guard(
+    args: &PutArgs,
+    input: &Value,
+    request: ApiRequest,
+) -> Result<ApiRequest, Error> {
     let id = &args.id;
     let has_if_match = args.precondition.if_match.is_some();
     let Some(current) = find_product(&args.target.api_client()?, id).await? else {
         return Ok(if has_if_match {
-            args.precondition.add_if_match_header(call)
+            args.precondition.add_if_match_header(request)
         } else {
-            call.header("If-None-Match", "*")
+            request.header("If-None-Match", "*")
         });
     };
     let usage_error = |cause: String| {
@@ -133,7 +137,7 @@ async fn add_overwrite_guard(args: &PutArgs, input: &Value, call: ApiRequest) ->
         )));
     }
     if has_if_match {
-        return Ok(args.precondition.add_if_match_header(call));
+        return Ok(args.precondition.add_if_match_header(request));
     }
     let revision = &current["revision"];
     if let Some(stale_revision) = input.get("revision").filter(|&input| input != revision) {
@@ -146,7 +150,7 @@ async fn add_overwrite_guard(args: &PutArgs, input: &Value, call: ApiRequest) ->
             "warning: {id} stays paused; run `flashsale product resume {id}` to resume it"
         ));
     }
-    Ok(call.header("If-Match", format!("\"{revision}\"")))
+    Ok(request.header("If-Match", format!("\"{revision}\"")))
 }
 
 async fn find_product(api: &ApiClient, id: &str) -> Result<Option<Value>, Error> {
@@ -169,8 +173,8 @@ pub(super) async fn update(args: UpdateArgs) -> Result<(), Error> {
     if body == json!({}) {
         return Err(Error::Usage("nothing to update; pass a field, such as --price".to_owned()));
     }
-    let call = ApiRequest::patch(product_path(&args.id, ""), body);
-    write_and_print(&args.target, &args.id, args.precondition.add_if_match_header(call)).await
+    let request = ApiRequest::patch(product_path(&args.id, ""), body);
+    write_and_print(&args.target, &args.id, args.precondition.add_if_match_header(request)).await
 }
 
 fn build_body(fields: &ProductFieldArgs, file: Option<&Path>) -> Result<Value, Error> {
@@ -192,13 +196,13 @@ fn build_body(fields: &ProductFieldArgs, file: Option<&Path>) -> Result<Value, E
 /// Sends a request that writes a product, and prints the product and what changed. With `--json`, the changes
 /// go to stderr so that stdout has only the API response.
 pub(super) async fn write_and_print(
-    target: &ConnectionArgs,
+    connection: &ConnectionArgs,
     id: &str,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<(), Error> {
-    let api = target.api_client()?;
+    let api = connection.api_client()?;
     let old = find_product(&api, id).await?;
-    let reply = api.call(call).await?;
+    let reply = api.call(request).await?;
     let new = &reply.body;
     let summary = old.as_ref().map_or("created".to_owned(), |old| describe_changes(old, new));
     if let Some(currency) =
@@ -217,7 +221,7 @@ pub(super) async fn write_and_print(
             "warning: the sale was scheduled for {time} and is now {status}, with no future opening time; to undo this, run `flashsale product update {id} --opens-at {time}`"
         ));
     }
-    if target.json {
+    if connection.json {
         output::print_note(summary);
         output::print_line(&reply.raw_body);
     } else {

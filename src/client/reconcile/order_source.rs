@@ -58,7 +58,7 @@ impl OrderSource for ApiClient {
 
     async fn paid_order(&self, order: OrderId) -> Result<Option<PaidOrder>, Error> {
         let order = get_optional::<Order>(self, format!("/v1/orders/{order}")).await?;
-        Ok(order.and_then(|order| to_sale_record(&order, 0)))
+        Ok(order.and_then(|order| to_paid_order(&order, 0)))
     }
 
     async fn is_refund_pending(&self, refund: &str) -> Result<bool, Error> {
@@ -86,31 +86,31 @@ async fn get_optional<T: serde::de::DeserializeOwned>(
 /// The caller also reads the provider's payments from `read_from`. A payment precedes its order, so the
 /// payment of an early order may be missed. Only orders created at or after the later time `check_from` may
 /// therefore be reported as unpaid.
-pub(super) async fn list_sale_records(
+pub(super) async fn list_paid_orders(
     api: &ApiClient,
     read_from: u64,
     check_from: u64,
 ) -> Result<Vec<PaidOrder>, Error> {
-    let (mut sales, mut after) = (Vec::new(), None);
+    let (mut paid_orders, mut after) = (Vec::new(), None);
     loop {
-        let call = ApiRequest::get("/v1/orders").query("limit", Some("100")).query("after", after);
-        let page: ListPage<Order> = api.call(call).await?.json()?;
+        let request = ApiRequest::get("/v1/orders").query("limit", Some("100")).query("after", after);
+        let page: ListPage<Order> = api.call(request).await?.json()?;
         for order in &page.data {
             if created_at_secs(order) < read_from {
-                return Ok(sales);
+                return Ok(paid_orders);
             }
-            sales.extend(to_sale_record(order, check_from));
+            paid_orders.extend(to_paid_order(order, check_from));
         }
         match page.next_cursor.filter(|_| page.has_more) {
             Some(cursor) => after = Some(cursor),
-            None => return Ok(sales),
+            None => return Ok(paid_orders),
         }
     }
 }
 
 /// Returns `None` if the order was not paid through the provider. Sets `is_in_period` if the order was
 /// created at or after `check_from`.
-fn to_sale_record(order: &Order, check_from: u64) -> Option<PaidOrder> {
+fn to_paid_order(order: &Order, check_from: u64) -> Option<PaidOrder> {
     let capture = match order.capture.as_str() {
         "pending" => CaptureState::Pending,
         "captured" => CaptureState::Captured,
@@ -126,7 +126,7 @@ fn to_sale_record(order: &Order, check_from: u64) -> Option<PaidOrder> {
             currency: order.currency.parse().ok()?,
         },
         capture,
-        refunded: order.refunded_amount,
+        refunded_amount: order.refunded_amount,
         is_in_period: created_at_secs(order) >= check_from,
     })
 }
@@ -164,16 +164,18 @@ mod tests {
     }
 
     #[test]
-    fn only_provider_paid_orders_are_sales() {
-        let sale_for = |capture, check_from| to_sale_record(&order(capture, Some("pi_1")), check_from);
-        let sale = sale_for("captured", CREATED_AT_SECS).expect("a sale");
+    fn only_orders_paid_through_the_provider_are_converted() {
+        let paid_order_for = |capture, check_from| to_paid_order(&order(capture, Some("pi_1")), check_from);
+        let paid_order = paid_order_for("captured", CREATED_AT_SECS).expect("a sale");
         assert_eq!(
-            (&*sale.intent, sale.capture, sale.refunded, sale.is_in_period),
+            (&*paid_order.intent, paid_order.capture, paid_order.refunded_amount, paid_order.is_in_period),
             ("pi_1", CaptureState::Captured, 100, true)
         );
-        assert!(sale_for("captured", CREATED_AT_SECS + 1).is_some_and(|sale| !sale.is_in_period));
-        assert_eq!(sale_for("external", 0), None);
-        assert_eq!(to_sale_record(&order("captured", None), 0), None);
+        assert!(
+            paid_order_for("captured", CREATED_AT_SECS + 1).is_some_and(|converted| !converted.is_in_period)
+        );
+        assert_eq!(paid_order_for("external", 0), None);
+        assert_eq!(to_paid_order(&order("captured", None), 0), None);
         assert_eq!(created_at_secs(&order("captured", None)), CREATED_AT_SECS);
     }
 

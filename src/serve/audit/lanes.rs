@@ -12,18 +12,18 @@ use super::ShardReports;
 
 /// The audit of one lane, from the replica of its shard that has applied the most log entries.
 pub(super) struct AuditedLane<'a> {
-    node: u64,
-    index: u64,
+    node_id: u64,
+    log_index: u64,
     audit: &'a EngineAudit,
     pub(super) view: &'a LaneView,
 }
 
 pub(super) fn group_by_product(shards: &[ShardReports]) -> BTreeMap<&ProductId, Vec<AuditedLane<'_>>> {
     let mut products = BTreeMap::<_, Vec<_>>::new();
-    for (node, latest) in shards.iter().filter_map(ShardReports::latest_audit) {
+    for (node_id, latest) in shards.iter().filter_map(ShardReports::latest_audit) {
         for audit in &latest.products {
             if let Some(view) = audit.lane.0.as_deref() {
-                let lane = AuditedLane { node, index: latest.index, audit, view };
+                let lane = AuditedLane { node_id, log_index: latest.index, audit, view };
                 products.entry(&audit.product).or_default().push(lane);
             }
         }
@@ -40,8 +40,8 @@ pub(super) fn lane_count(lanes: &[AuditedLane<'_>]) -> u16 {
 /// that was never sent any, such as a lane that is still being created, is known to be empty.
 fn has_units_in_unaudited_lane(lanes: &[AuditedLane<'_>]) -> bool {
     let is_unaudited = |index: usize| lanes.iter().all(|lane| usize::from(lane.view.lane) != index);
-    let mut neighbours = lanes.iter().flat_map(|lane| lane.view.links.iter().enumerate());
-    neighbours.any(|(index, neighbour)| neighbour.last_sent_number > 0 && is_unaudited(index))
+    let mut links = lanes.iter().flat_map(|lane| lane.view.links.iter().enumerate());
+    links.any(|(index, link)| link.last_sent_number > 0 && is_unaudited(index))
 }
 
 /// Returns the audit of the whole product. It has the node and log index of lane 0's audit.
@@ -52,11 +52,11 @@ pub(super) fn merge(lanes: &[AuditedLane<'_>]) -> Option<ProductAudit> {
     if has_units_in_unaudited_lane(lanes) {
         return None;
     }
-    let first = lanes.iter().find(|lane| lane.view.lane == 0)?;
+    let first_lane = lanes.iter().find(|lane| lane.view.lane == 0)?;
     let sum = |field: fn(&EngineAudit) -> u64| {
         lanes.iter().map(|lane| field(lane.audit)).fold(0, u64::saturating_add)
     };
-    let total = first.view.stock.total.saturating_add_signed(first.view.net_exported_units);
+    let total = first_lane.view.stock.total.saturating_add_signed(first_lane.view.net_exported_units);
     // Cap the sums at the total. Lanes are audited at different instants, so a unit counts twice if it was
     // freed in one lane and then taken in another.
     let cap = |held: u64, sold: u64| (held.min(total - sold.min(total)), sold.min(total));
@@ -65,9 +65,9 @@ pub(super) fn merge(lanes: &[AuditedLane<'_>]) -> Option<ProductAudit> {
     let mut payments = PaymentStats::default();
     lanes.iter().for_each(|lane| payments.add(&lane.audit.payments));
     Some(ProductAudit {
-        product_id: first.audit.product.to_string(),
-        node: first.node,
-        index: first.index,
+        product_id: first_lane.audit.product.to_string(),
+        node: first_lane.node_id,
+        index: first_lane.log_index,
         total,
         available: total - sold - held,
         held,

@@ -8,7 +8,7 @@ use gateway::backend_api::{self, AlarmKind};
 
 use super::*;
 
-const NODES: [u64; 3] = [1, 2, 3];
+const NODE_IDS: [u64; 3] = [1, 2, 3];
 
 fn replica_report(node: u64, hash: u64) -> ReplicaReport {
     let product = EngineAudit {
@@ -49,12 +49,12 @@ fn audit_hashes(shards: &[&[(u64, u64)]]) -> AuditReport {
 }
 
 fn audit_reports(shards: Vec<Vec<ReplicaReport>>) -> AuditReport {
-    let audited = |(shard, reports)| ShardReports { shard: ShardId(shard), voters: NODES.into(), reports };
+    let audited = |(shard, reports)| ShardReports { shard: ShardId(shard), voters: NODE_IDS.into(), reports };
     build_report(&(0..).zip(shards).map(audited).collect::<Vec<_>>())
 }
 
 #[test]
-fn quorum_passes_and_unreached_nodes_are_listed() {
+fn audit_passes_with_quorum_and_lists_unreached_nodes() {
     let all = audit_hashes(&[&[(1, 5), (2, 5), (3, 5)]]);
     assert_eq!((all.ok, all.reached, all.not_reached), (true, vec![1, 2, 3], vec![]));
     let two = audit_hashes(&[&[(1, 5), (3, 5)], &[(1, 6), (2, 6), (3, 6)]]);
@@ -100,7 +100,7 @@ fn lane_reports(lane: u16, units: u64, net_exported_units: i64) -> Vec<ReplicaRe
 }
 
 #[test]
-fn product_has_no_row_if_an_unaudited_lane_may_have_units() {
+fn report_omits_product_if_an_unreached_shard_may_have_its_stock() {
     let rows = |shards: Vec<Vec<ReplicaReport>>| {
         Vec::from_iter(audit_reports(shards).products.iter().map(|row| [row.total, row.available, row.sold]))
     };
@@ -164,7 +164,7 @@ fn alarms_are_summed_and_first_hundred_listed() {
 }
 
 #[test]
-fn charge_mismatches_are_violations() {
+fn payment_mismatches_are_violations() {
     let mut reports: Vec<ReplicaReport> = (1..=3).map(|node| replica_report(node, 5)).collect();
     let audit = reports[1].audit.as_mut().expect("the report has audit data");
     let (reservation, order) = (ReservationId::new(ShardId(0), 0, 1), OrderId::new(ShardId(0), 0, 2));

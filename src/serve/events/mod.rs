@@ -23,7 +23,7 @@ use node::delivery::{
 use node::journal::EVENT_FEED_CONSUMER;
 use prometheus_client::registry::Registry;
 use reqwest::Client;
-use sink_admin::NodeSinks;
+use sink_admin::NodeSinkAdmin;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -32,7 +32,7 @@ use webhook::WebhookDestination;
 
 use super::{Error, metrics};
 use crate::config::{Config, SinkConfig, SinkKind};
-use crate::outbound;
+use crate::outbound_http;
 
 /// The longest delay between a sink's retries. A sink is the operator's own server, so it is retried more
 /// often than a webhook.
@@ -40,7 +40,7 @@ const SINK_BACKOFF_MAX: Duration = Duration::from_secs(15);
 
 pub(super) fn webhook_client(config: &Config) -> Result<Client, Error> {
     let urls = config.webhooks.iter().map(|webhook| &webhook.endpoint.url);
-    outbound::client(urls, config.outbound.proxy.as_ref()).map_err(Error::WebhookClient)
+    outbound_http::external_client(urls, config.outbound.proxy.as_ref()).map_err(Error::WebhookClient)
 }
 
 /// One delivery task per webhook or sink, and one task that subscribes them to each shard's events. Stop the
@@ -62,7 +62,7 @@ impl EventDeliveryTasks {
         runtime: Handle,
         client: Client,
     ) -> EventDeliveryTasks {
-        metrics::delivery::register(registry, node);
+        metrics::event_delivery::register(registry, node);
         let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
         let mut delivery_tasks =
             EventDeliveryTasks { node: Arc::clone(node), consumers: Vec::new(), runtime, stop, tasks };
@@ -73,12 +73,13 @@ impl EventDeliveryTasks {
             delivery_tasks.spawn_delivery(consumer, destination, DeliveryPolicy::default());
         }
         config.sinks.iter().for_each(|sink| delivery_tasks.start_sink(sink));
-        let readers = config.cluster.keep_events.then(|| EVENT_FEED_CONSUMER.parse().expect("a valid name"));
-        let configured: BTreeSet<_> =
-            delivery_tasks.consumers.iter().map(Consumer::cursor_name).chain(readers).collect();
+        let event_feed_consumer =
+            config.cluster.keep_events.then(|| EVENT_FEED_CONSUMER.parse().expect("a valid name"));
+        let consumer_names: BTreeSet<_> =
+            delivery_tasks.consumers.iter().map(Consumer::cursor_name).chain(event_feed_consumer).collect();
         let (node, stop) = (Arc::clone(node), delivery_tasks.stop.clone());
         delivery_tasks.tasks.spawn(async move {
-            stop.run_until_cancelled(delivery::sync_subscriptions(&node, &configured)).await
+            stop.run_until_cancelled(delivery::sync_subscriptions(&node, &consumer_names)).await
         });
         delivery_tasks
     }
@@ -143,7 +144,7 @@ impl EventDeliveryTasks {
 
     /// Returns the handle through which the gateway reads the delivery status and starts replays.
     pub(super) fn sink_admin(&self) -> Arc<dyn SinkAdmin> {
-        Arc::new(NodeSinks { node: Arc::downgrade(&self.node), consumers: self.consumers.clone() })
+        Arc::new(NodeSinkAdmin { node: Arc::downgrade(&self.node), consumers: self.consumers.clone() })
     }
 
     /// Stops all tasks and waits for them. Each shard's next leader delivers any unacknowledged events.

@@ -6,7 +6,7 @@ use engine::archive::{ArchiveFile, ArchivedOrder};
 use engine::{ErasedBuyers, ShardId, StateSnapshot};
 use node::Node;
 use node::delivery::{ConsumerPosition, DeliveryError, EventBatch, EventDestination};
-use sinks::postgres::{self, Error, Options, ReplicaReader, Sink, WriterIdentity};
+use sinks::postgres::{self, ConnectionOptions, Error, ReplicaReader, Sink, WriterIdentity};
 use tokio::sync::OnceCell;
 
 pub(super) struct PostgresDestination {
@@ -15,14 +15,14 @@ pub(super) struct PostgresDestination {
     node: Weak<Node>,
     /// Identifies this cluster and sink to the database. Set once the local replica of shard 0 is
     /// initialized.
-    writer: OnceCell<WriterIdentity>,
+    writer_identity: OnceCell<WriterIdentity>,
 }
 
 impl PostgresDestination {
     /// Does not connect, so that a node starts while the database is down.
-    pub(super) fn new(name: &str, options: &Options, node: Weak<Node>) -> Result<Self, String> {
+    pub(super) fn new(name: &str, options: &ConnectionOptions, node: Weak<Node>) -> Result<Self, String> {
         let sink = Sink::new(options).map_err(|error| error.to_string())?;
-        Ok(PostgresDestination { name: name.to_owned(), sink, node, writer: OnceCell::new() })
+        Ok(PostgresDestination { name: name.to_owned(), sink, node, writer_identity: OnceCell::new() })
     }
 
     /// Returns the identity under which this cluster writes rows.
@@ -30,18 +30,18 @@ impl PostgresDestination {
     /// The identity depends on the cluster's name and on a secret that is stored in shard 0. This lets the
     /// database tell clusters apart: a re-created cluster has a different secret, and a cluster that was
     /// restored from a backup has a different name.
-    async fn writer(&self) -> Result<&WriterIdentity, DeliveryError> {
+    async fn writer_identity(&self) -> Result<&WriterIdentity, DeliveryError> {
         let identify = async {
             let node = upgrade_node(&self.node)?;
             let key = node.derive_key(ShardId(0), "origin of PostgreSQL rows").ok_or_else(not_ready_error)?;
             let cluster_origin_id = key[..16].iter().map(|byte| format!("{byte:02x}")).collect();
             Ok(WriterIdentity {
                 cluster_origin_id,
-                cluster: node.config().cluster.clone(),
-                sink: self.name.clone(),
+                cluster_name: node.config().cluster.clone(),
+                sink_name: self.name.clone(),
             })
         };
-        self.writer.get_or_try_init(|| identify).await.map_err(|error| self.delivery_error(error))
+        self.writer_identity.get_or_try_init(|| identify).await.map_err(|error| self.delivery_error(error))
     }
 
     fn delivery_error(&self, error: Error) -> DeliveryError {
@@ -60,20 +60,21 @@ impl EventDestination for PostgresDestination {
     }
 
     async fn resume(&self, shard: ShardId, position: ConsumerPosition) -> Result<u64, DeliveryError> {
-        let (writer, replica) = (self.writer().await?, LocalReplica { node: &self.node, shard });
+        let (writer, replica) = (self.writer_identity().await?, LocalReplica { node: &self.node, shard });
         Box::pin(self.sink.resume(writer, sink_position(shard, position), &replica))
             .await
             .map_err(|error| self.delivery_error(error))
     }
 
     async fn verify_cursor(&self, shard: ShardId, position: ConsumerPosition) -> Result<(), DeliveryError> {
-        Box::pin(self.sink.verify_position(self.writer().await?, sink_position(shard, position)))
+        Box::pin(self.sink.verify_position(self.writer_identity().await?, sink_position(shard, position)))
             .await
             .map_err(|error| self.delivery_error(error))
     }
 
     async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError> {
-        let (writer, after) = (self.writer().await?, sink_position(batch.shard, batch.start_position));
+        let (writer, after) =
+            (self.writer_identity().await?, sink_position(batch.shard, batch.start_position));
         Box::pin(self.sink.write(writer, after, &batch.events))
             .await
             .map_err(|error| self.delivery_error(error))
@@ -85,7 +86,7 @@ impl EventDestination for PostgresDestination {
         after: ConsumerPosition,
         _missed: u64,
     ) -> Result<bool, DeliveryError> {
-        let write = self.sink.write(self.writer().await?, sink_position(shard, after), &[]);
+        let write = self.sink.write(self.writer_identity().await?, sink_position(shard, after), &[]);
         Box::pin(write).await.map(|()| false).map_err(|error| self.delivery_error(error))
     }
 }

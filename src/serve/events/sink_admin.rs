@@ -10,22 +10,24 @@ use gateway::backend_api::{ReplayError, ReplayFrom, SinkAdmin, SinkShardStatus, 
 use node::Node;
 use node::delivery::{self, Consumer, ConsumerKind, ConsumerStatus, ReplayStart};
 
-pub(super) struct NodeSinks {
+pub(super) struct NodeSinkAdmin {
     pub(super) node: Weak<Node>,
     pub(super) consumers: Vec<Consumer>,
 }
 
-impl SinkAdmin for NodeSinks {
+impl SinkAdmin for NodeSinkAdmin {
     fn status(&self) -> BoxFuture<'_, Vec<SinkStatus>> {
         Box::pin(async move {
             let Some(node) = self.node.upgrade().filter(|_| !self.consumers.is_empty()) else {
                 return Vec::new();
             };
             let shards = (0..node.config().shard_count).map(ShardId);
-            let by_shard = join_all(shards.map(|shard| node.consumer_statuses(shard, &self.consumers))).await;
-            let status =
-                |(index, consumer)| summarize(consumer, by_shard.iter().map(|shard| &shard[index]).collect());
-            self.consumers.iter().enumerate().map(status).collect()
+            let statuses_by_shard =
+                join_all(shards.map(|shard| node.consumer_statuses(shard, &self.consumers))).await;
+            let summarize_consumer = |(index, consumer)| {
+                summarize(consumer, statuses_by_shard.iter().map(|shard| &shard[index]).collect())
+            };
+            self.consumers.iter().enumerate().map(summarize_consumer).collect()
         })
     }
 
@@ -61,7 +63,7 @@ fn summarize(consumer: &Consumer, statuses: Vec<&ConsumerStatus>) -> SinkStatus 
         cursor: status.cursor,
         lag_events: status.lag_events,
         lag_seconds: status.lag.as_secs_f64(),
-        failures: status.failures.into(),
+        failures: status.consecutive_failures.into(),
         error: status.error.clone(),
     });
     SinkStatus {

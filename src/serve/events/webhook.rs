@@ -44,12 +44,12 @@ impl EventDestination for WebhookDestination {
     async fn report_missed(
         &self,
         shard: ShardId,
-        after: ConsumerPosition,
-        missed: u64,
+        start_position: ConsumerPosition,
+        missed_count: u64,
     ) -> Result<bool, DeliveryError> {
-        let id = delivery_id(format!("gap_{shard}_{}", after.cursor), after, missed);
+        let id = delivery_id(format!("gap_{shard}_{}", start_position.cursor), start_position, missed_count);
         let now = UnixMillis(u64::try_from(telemetry::wall_clock::now().as_millis()).unwrap_or(u64::MAX));
-        let body = gateway::webhook_body(shard, &[], missed, now);
+        let body = gateway::webhook_body(shard, &[], missed_count, now);
         self.config.endpoint.post(&self.client, &id, body, RESPONSE_TIMEOUT).await.map(|()| true)
     }
 }
@@ -57,12 +57,12 @@ impl EventDestination for WebhookDestination {
 /// Appends two counts to `id`, each only if it is not zero: how often an operator has replayed this webhook's
 /// events, and how many events were deleted before they could be delivered. A receiver that deduplicates by
 /// id therefore does not discard a replayed batch or a notice of missed events.
-fn delivery_id(mut id: String, after: ConsumerPosition, missed: u64) -> String {
-    if after.replay_count > 0 {
-        id += &format!("_r{}", after.replay_count);
+fn delivery_id(mut id: String, start_position: ConsumerPosition, missed_count: u64) -> String {
+    if start_position.replay_count > 0 {
+        id += &format!("_r{}", start_position.replay_count);
     }
-    if missed > 0 {
-        id += &format!("_m{missed}");
+    if missed_count > 0 {
+        id += &format!("_m{missed_count}");
     }
     id
 }

@@ -37,7 +37,7 @@ const ARCHIVE_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A handle to the list worker thread.
 #[derive(Clone)]
-pub(super) struct NodeLists {
+pub(super) struct ListCache {
     requests: SyncSender<ListRequest>,
     is_stale: Arc<AtomicBool>,
     node: Weak<Node>,
@@ -46,14 +46,14 @@ pub(super) struct NodeLists {
     page_permits: Arc<Semaphore>,
 }
 
-impl NodeLists {
+impl ListCache {
     /// Starts the worker thread, which exits when the last handle is dropped.
-    pub(super) fn start(node: &Arc<Node>) -> (NodeLists, JoinHandle<()>) {
+    pub(super) fn start(node: &Arc<Node>) -> (ListCache, JoinHandle<()>) {
         let (requests, receiver) = sync_channel(QUEUED_REQUESTS_MAX);
         let is_stale = Arc::new(AtomicBool::new(false));
         let worker = ListWorker::new(Arc::downgrade(node), Handle::current(), Arc::clone(&is_stale));
         let (node, page_permits) = (Arc::downgrade(node), Arc::new(Semaphore::new(QUEUED_REQUESTS_MAX)));
-        (NodeLists { requests, is_stale, node, page_permits }, spawn_blocking(move || worker.run(&receiver)))
+        (ListCache { requests, is_stale, node, page_permits }, spawn_blocking(move || worker.run(&receiver)))
     }
 
     /// Makes the next page request reflect everything that this node has applied so far.
@@ -88,11 +88,11 @@ impl NodeLists {
         &self,
         scope: PageScope,
         query: PageQuery<S>,
-        wrap: fn(PageRequest<S, T>) -> ListRequest,
+        into_list_request: fn(PageRequest<S, T>) -> ListRequest,
     ) -> Result<T, ListsUnavailable> {
         let (reply, page) = oneshot::channel();
         self.requests
-            .try_send(wrap(PageRequest { scope, query, reply }))
+            .try_send(into_list_request(PageRequest { scope, query, reply }))
             .map_err(|_| unavailable(QUEUE_FULL_MESSAGE))?;
         page.await.map_err(|_| unavailable("the lists could not be built"))
     }
@@ -109,7 +109,7 @@ impl NodeLists {
             None => None,
         };
         let InMemoryOrdersPage { page, archives } = match buyer_orders {
-            Some(live) => live,
+            Some(in_memory_page) => in_memory_page,
             None => self.request_page(scope.clone(), query.clone(), ListRequest::Orders).await?,
         };
         Ok(self.node()?.merge_archived_orders(&archives, &query.filter, query.after, query.limit, page).await)
@@ -187,7 +187,7 @@ fn unavailable(reason: impl ToString) -> ListsUnavailable {
     ListsUnavailable { reason: reason.to_string() }
 }
 
-impl ListReader for NodeLists {
+impl ListReader for ListCache {
     async fn list_reservations(
         &self,
         filter: ListFilter<ReservationStatus>,
@@ -234,7 +234,7 @@ impl ListReader for NodeLists {
     }
 }
 
-impl LocalLists for NodeLists {
+impl LocalLists for ListCache {
     async fn shard_reservations(
         &self,
         shard: ShardId,
@@ -293,7 +293,7 @@ mod tests {
         })
     }
 
-    async fn list_ids(lists: &NodeLists, after: Option<ReservationId>) -> Vec<ReservationId> {
+    async fn list_ids(lists: &ListCache, after: Option<ReservationId>) -> Vec<ReservationId> {
         let page =
             lists.list_reservations(ListFilter::default(), after, 10).await.expect("the node is running");
         page.items.iter().map(|reservation| reservation.id).collect()
@@ -303,7 +303,7 @@ mod tests {
     async fn lists_track_node_state_and_fail_after_stop() {
         let data = tempfile::tempdir().expect("a directory");
         let node = start_cluster(1, data.path()).await.remove(0);
-        let (lists, worker) = NodeLists::start(&node);
+        let (lists, worker) = ListCache::start(&node);
         submit_command(&node, put_product_command()).await;
         assert_eq!(list_ids(&lists, None).await, []);
 

@@ -60,13 +60,13 @@ struct CachedLists {
 pub(super) struct ListWorker {
     node: Weak<Node>,
     runtime: Handle,
-    is_stale: Arc<AtomicBool>,
-    shards: BTreeMap<ShardId, CachedLists>,
+    is_invalidated: Arc<AtomicBool>,
+    lists_by_shard: BTreeMap<ShardId, CachedLists>,
 }
 
 impl ListWorker {
-    pub(super) fn new(node: Weak<Node>, runtime: Handle, is_stale: Arc<AtomicBool>) -> ListWorker {
-        ListWorker { node, runtime, is_stale, shards: BTreeMap::new() }
+    pub(super) fn new(node: Weak<Node>, runtime: Handle, is_invalidated: Arc<AtomicBool>) -> ListWorker {
+        ListWorker { node, runtime, is_invalidated, lists_by_shard: BTreeMap::new() }
     }
 
     /// Serves requests until all senders are dropped.
@@ -76,13 +76,13 @@ impl ListWorker {
                 // A panic fails only this request. The lists may be partly refreshed, so discard them.
                 Ok(request) => {
                     if catch_unwind(AssertUnwindSafe(|| self.handle(request))).is_err() {
-                        self.shards.clear();
+                        self.lists_by_shard.clear();
                     }
                 }
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
-            self.shards.retain(|_, cached| cached.refreshed_at.elapsed() < IDLE_TIMEOUT);
+            self.lists_by_shard.retain(|_, cached| cached.refreshed_at.elapsed() < IDLE_TIMEOUT);
         }
     }
 
@@ -92,15 +92,16 @@ impl ListWorker {
         match request {
             ListRequest::Reservations(PageRequest { scope, query, reply }) => {
                 self.refresh_stale_lists(&scope, &reply)?;
-                let shards = scope.shards.iter().map(|shard| &self.shards[shard].lists);
+                let shards = scope.shards.iter().map(|shard| &self.lists_by_shard[shard].lists);
                 reply.send(lists::list_reservations(shards, &query.filter, query.after, query.limit)).ok()
             }
             ListRequest::Orders(PageRequest { scope, query, reply }) => {
                 self.refresh_stale_lists(&scope, &reply)?;
-                let shards = scope.shards.iter().map(|shard| &self.shards[shard].lists);
+                let shards = scope.shards.iter().map(|shard| &self.lists_by_shard[shard].lists);
                 let page = lists::list_orders(shards, &query.filter, query.after, query.limit);
-                let archive =
-                    |shard: &ShardId| ArchiveView::from_snapshot(*shard, self.shards[shard].lists.state());
+                let archive = |shard: &ShardId| {
+                    ArchiveView::from_snapshot(*shard, self.lists_by_shard[shard].lists.state())
+                };
                 let archives = scope.shards.iter().map(archive).filter(|view| !view.is_empty()).collect();
                 reply.send(InMemoryOrdersPage { page, archives }).ok()
             }
@@ -112,8 +113,8 @@ impl ListWorker {
         if reply.is_closed() {
             return None;
         }
-        if self.is_stale.swap(false, Ordering::Acquire) {
-            self.shards.values_mut().for_each(|cached| cached.is_stale = true);
+        if self.is_invalidated.swap(false, Ordering::Acquire) {
+            self.lists_by_shard.values_mut().for_each(|cached| cached.is_stale = true);
         }
         let is_fresh = |cached: &CachedLists| {
             !cached.is_stale
@@ -121,7 +122,7 @@ impl ListWorker {
                 && cached.lists.state().event_sequence() >= scope.event_sequence_min
         };
         let mut stale = scope.shards.clone();
-        stale.retain(|shard| !self.shards.get(shard).is_some_and(is_fresh));
+        stale.retain(|shard| !self.lists_by_shard.get(shard).is_some_and(is_fresh));
         if stale.is_empty() {
             return Some(());
         }
@@ -130,7 +131,7 @@ impl ListWorker {
             self.runtime.block_on(join_all(stale.iter().map(|&shard| node.state_snapshot(shard))));
         drop(node);
         for (shard, snapshot) in stale.into_iter().zip(snapshots) {
-            let cached = self.shards.remove(&shard);
+            let cached = self.lists_by_shard.remove(&shard);
             // Indexing millions of records takes seconds, so give up if the node has stopped in the meantime.
             let snapshot = snapshot.filter(|_| self.node.strong_count() > 0)?;
             let lists = match cached {
@@ -140,7 +141,7 @@ impl ListWorker {
                 }
                 None => ShardLists::new(snapshot),
             };
-            self.shards.insert(shard, CachedLists { lists, refreshed_at, is_stale: false });
+            self.lists_by_shard.insert(shard, CachedLists { lists, refreshed_at, is_stale: false });
         }
         Some(())
     }

@@ -7,57 +7,69 @@ use node::Node;
 use super::shards::{ShardLabel, shard_label};
 use super::writer::{MetricWriter, WriteResult};
 
-pub(super) fn write_journal(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
-    let shards: Vec<_> = node.journal_stats().collect();
+pub(super) fn write_journal_metrics(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
+    let stats_by_shard: Vec<_> = node.journal_stats().collect();
     let help = "Size of the event journal in bytes";
-    writer.gauges("flashsale_journal_bytes", help, series_by_shard(&shards, |stats| stats.bytes))?;
-    let bytes = series_by_shard(&shards, |stats| stats.unacknowledged_bytes);
+    writer.write_labeled_gauge(
+        "flashsale_journal_bytes",
+        help,
+        series_by_shard(&stats_by_shard, |stats| stats.bytes),
+    )?;
+    let bytes = series_by_shard(&stats_by_shard, |stats| stats.unacknowledged_bytes);
     let help = "Bytes of the event journal that a webhook or sink has not acknowledged";
-    writer.gauges("flashsale_journal_unacknowledged_bytes", help, bytes)?;
+    writer.write_labeled_gauge("flashsale_journal_unacknowledged_bytes", help, bytes)?;
     let help = "Size of the journals of all shards above which the oldest events are dropped";
-    writer.gauge("flashsale_journal_limit_bytes", help, node.config().journal_retention.max_bytes)?;
+    writer.write_gauge("flashsale_journal_limit_bytes", help, node.config().journal_retention.max_bytes)?;
     let help = "Events that this node lacks and has not fetched from a peer yet";
-    writer.gauges(
+    writer.write_labeled_gauge(
         "flashsale_journal_missing_events",
         help,
-        series_by_shard(&shards, |stats| stats.missing_events),
+        series_by_shard(&stats_by_shard, |stats| stats.missing_events),
     )?;
-    let damaged = series_by_shard(&shards, |stats| stats.damaged_segments);
-    writer.counters("flashsale_journal_damaged_segments", "Damaged journal segments found", damaged)?;
-    let is_failing = series_by_shard(&shards, |stats| stats.is_write_failing.into());
-    writer.gauges(
+    let damaged = series_by_shard(&stats_by_shard, |stats| stats.damaged_segments);
+    writer.write_labeled_counter(
+        "flashsale_journal_damaged_segments",
+        "Damaged journal segments found",
+        damaged,
+    )?;
+    let is_failing = series_by_shard(&stats_by_shard, |stats| stats.is_write_failing.into());
+    writer.write_labeled_gauge(
         "flashsale_journal_write_failing",
         "1 if the latest write to the journal failed",
         is_failing,
     )
 }
 
-pub(super) fn write_archive(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
-    let shards: Vec<_> = node.archive_stats().collect();
-    writer.gauges(
+pub(super) fn write_archive_metrics(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
+    let stats_by_shard: Vec<_> = node.archive_stats().collect();
+    writer.write_labeled_gauge(
         "flashsale_archive_orders",
         "Orders in the archive",
-        series_by_shard(&shards, |stats| stats.orders),
+        series_by_shard(&stats_by_shard, |stats| stats.order_count),
     )?;
     let help = "Size of the archive files in bytes";
-    writer.gauges("flashsale_archive_bytes", help, series_by_shard(&shards, |stats| stats.bytes))?;
+    writer.write_labeled_gauge(
+        "flashsale_archive_bytes",
+        help,
+        series_by_shard(&stats_by_shard, |stats| stats.bytes),
+    )?;
     let help = "Archive files that this node lacks or found damaged";
-    writer.gauges(
+    writer.write_labeled_gauge(
         "flashsale_archive_missing_files",
         help,
-        series_by_shard(&shards, |stats| stats.missing_files),
+        series_by_shard(&stats_by_shard, |stats| stats.missing_file_count),
     )?;
     let help = "1 if the latest attempt to write or index an archive file failed";
-    writer.gauges(
+    writer.write_labeled_gauge(
         "flashsale_archive_failing",
         help,
-        series_by_shard(&shards, |stats| stats.is_failing.into()),
+        series_by_shard(&stats_by_shard, |stats| stats.is_failing.into()),
     )
 }
 
 fn series_by_shard<S>(
-    shards: &[(ShardId, S)],
+    stats_by_shard: &[(ShardId, S)],
     value: fn(&S) -> u64,
 ) -> impl Iterator<Item = (ShardLabel, u64)> {
-    shards.iter().map(move |(shard, stats)| (shard_label(*shard), value(stats)))
+    stats_by_shard.iter().map(move |(shard, stats)| (shard_label(*shard), value(stats)))
 }

@@ -1,14 +1,14 @@
 //! Prometheus metrics, read from the node's state and counters on each scrape. A test checks that they match
 //! `docs/metrics.md`.
 
-pub(super) mod delivery;
-mod fair_access;
+pub(super) mod event_delivery;
 mod journal_and_archive;
-mod lanes;
 pub(super) mod payments;
 mod process;
 mod sale;
 mod shards;
+mod stock_lanes;
+mod waiting_lists;
 mod writer;
 
 use std::sync::{Arc, Weak};
@@ -38,14 +38,14 @@ impl Collector for NodeMetrics {
         let Some(node) = self.0.upgrade() else { return Ok(()) };
         let writer = &mut MetricWriter(&mut encoder);
         sale::write(writer, &node)?;
-        fair_access::write(writer, &node)?;
-        lanes::write(writer, &node)?;
-        shards::write_requests(writer, &node)?;
-        shards::write_replication(writer, &node)?;
-        shards::write_storage(writer, &node)?;
-        journal_and_archive::write_journal(writer, &node)?;
-        journal_and_archive::write_archive(writer, &node)?;
-        process::write(writer, self.1.worker_total_busy_duration(0))
+        waiting_lists::write_waiting_list_metrics(writer, &node)?;
+        stock_lanes::write(writer, &node)?;
+        shards::write_request_metrics(writer, &node)?;
+        shards::write_replication_metrics(writer, &node)?;
+        shards::write_storage_metrics(writer, &node)?;
+        journal_and_archive::write_journal_metrics(writer, &node)?;
+        journal_and_archive::write_archive_metrics(writer, &node)?;
+        process::write_process_metrics(writer, self.1.worker_total_busy_duration(0))
     }
 }
 
@@ -76,7 +76,7 @@ mod tests {
 
     /// The test stops one of three nodes, so that the leader has a replication lag to report.
     #[tokio::test(flavor = "local")]
-    async fn commands_update_stage_and_lag_metrics() {
+    async fn commands_update_stage_duration_and_replication_lag_metrics() {
         let data = tempfile::tempdir().expect("a directory");
         let mut nodes = start_cluster(3, data.path()).await;
         // The product does not exist, but the command still goes through the log, which is all that this test

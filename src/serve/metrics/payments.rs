@@ -21,50 +21,51 @@ struct PaymentMetrics(Weak<PaymentWorker>);
 impl Collector for PaymentMetrics {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> WriteResult {
         let Some(worker) = self.0.upgrade() else { return Ok(()) };
-        write(&mut MetricWriter(&mut encoder), &worker)
+        write_payment_metrics(&mut MetricWriter(&mut encoder), &worker)
     }
 }
 
-fn write(writer: &mut MetricWriter<'_, '_>, worker: &PaymentWorker) -> WriteResult {
+fn write_payment_metrics(writer: &mut MetricWriter<'_, '_>, worker: &PaymentWorker) -> WriteResult {
     let (metrics, saga_stats) = (worker.provider_handle.provider.metrics(), worker.saga.stats());
     let calls = metrics
         .calls
         .iter()
         .map(|((endpoint, result), &count)| ([("endpoint", endpoint.name()), ("result", *result)], count));
     let help = "Calls to the payment provider, by endpoint and result";
-    writer.counters("flashsale_payment_calls", help, calls)?;
+    writer.write_labeled_counter("flashsale_payment_calls", help, calls)?;
     let latencies = metrics
         .latencies
         .into_iter()
         .map(|(endpoint, latencies)| ([("endpoint", endpoint.name())], latencies));
     let help = "Latency of calls to the payment provider";
-    writer.histograms("flashsale_payment_call_duration_seconds", help, latencies)?;
+    writer.write_labeled_histogram("flashsale_payment_call_duration_seconds", help, latencies)?;
     let waiting = metrics
         .waiting_calls
         .iter()
         .map(|(account, &count)| ([("account", account.to_string())], count as u64));
     let help = "Calls queued by the payment provider's rate limit";
-    writer.gauges("flashsale_payment_waiting_calls", help, waiting)?;
+    writer.write_labeled_gauge("flashsale_payment_waiting_calls", help, waiting)?;
     let help = "Pending payment tasks of the shards that this node leads";
-    writer.gauge("flashsale_payment_tasks", help, saga_stats.tasks as u64)?;
+    writer.write_gauge("flashsale_payment_tasks", help, saga_stats.pending_task_count as u64)?;
     let age = |phase| worker.saga.oldest_task_age(phase).as_secs_f64();
     // The label for the payment phase is named `leg` for compatibility with earlier releases.
     let ages = PaymentPhase::ALL.into_iter().map(|phase| ([("leg", phase.name())], age(phase)));
     let help = "Age of the oldest pending payment task, or 0 if there is none";
-    writer.gauges("flashsale_payment_oldest_task_age_seconds", help, ages)?;
+    writer.write_labeled_gauge("flashsale_payment_oldest_task_age_seconds", help, ages)?;
     let help = "Succeeded refunds that are rechecked in case the bank returns them";
-    writer.gauge("flashsale_payment_rechecks", help, saga_stats.refund_rechecks as u64)?;
-    let reports = [("recorded", saga_stats.reports), ("unrecorded", saga_stats.failed_reports)];
+    writer.write_gauge("flashsale_payment_rechecks", help, saga_stats.refund_recheck_count as u64)?;
+    let reports =
+        [("recorded", saga_stats.recorded_report_count), ("unrecorded", saga_stats.failed_report_count)];
     let reports = reports.map(|(result, count)| ([("result", result)], count));
     let help = "Results from the payment provider, by whether they were recorded in the log";
-    writer.counters("flashsale_payment_reports", help, reports)?;
+    writer.write_labeled_counter("flashsale_payment_reports", help, reports)?;
     let help = "Payment requests that the provider refused because of the request or the shop's account";
-    writer.counter("flashsale_payment_request_failures", help, saga_stats.failed_requests)?;
+    writer.write_counter("flashsale_payment_request_failures", help, saga_stats.failed_request_count)?;
     let PollerStats { completed_polls, failed_polls } = worker.event_poller.stats();
     let polls = [([("result", "completed")], completed_polls), ([("result", "failed")], failed_polls)];
     let help = "Polls of one provider account's refund and dispute events, by result";
-    writer.counters("flashsale_payment_event_polls", help, polls)?;
+    writer.write_labeled_counter("flashsale_payment_event_polls", help, polls)?;
     let help = "Times that a payment needed an operator's attention";
     // This metric is named `troubles` instead of `alarms` for compatibility with earlier releases.
-    writer.counter("flashsale_payment_troubles", help, saga_stats.alarms)
+    writer.write_counter("flashsale_payment_troubles", help, saga_stats.alarm_count)
 }

@@ -42,7 +42,7 @@ struct ProductMetrics {
 /// Writes stock, reservation, order and revenue metrics.
 pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
     let led_shards =
-        node.group_statuses().filter(|(_, group)| group.is_leader).map(|(shard, _)| shard).collect();
+        node.raft_group_statuses().filter(|(_, group)| group.is_leader).map(|(shard, _)| shard).collect();
     let rows = collect_product_metrics(
         node.product_cache(),
         &led_shards,
@@ -57,17 +57,21 @@ pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResu
         [("available", available), ("held", held), ("sold", sold)]
             .map(|(state, units)| (label(row, "state", state), units))
     });
-    writer.gauges("flashsale_stock_units", "Units of a product by state: available, held or sold", units)?;
+    writer.write_labeled_gauge(
+        "flashsale_stock_units",
+        "Units of a product by state: available, held or sold",
+        units,
+    )?;
     let reservations = rows.iter().flat_map(|row| {
         RESERVATION_STATUSES
             .map(|(name, status)| (label(row, "status", name), row.stats.reservation_count(status)))
     });
     let help = "Reservations by status; finished ones are counted for one day";
-    writer.gauges("flashsale_reservations", help, reservations)?;
+    writer.write_labeled_gauge("flashsale_reservations", help, reservations)?;
     let orders = rows.iter().flat_map(|row| {
         ORDER_STATUSES.map(|(name, status)| (label(row, "status", name), row.stats.order_count(status)))
     });
-    writer.gauges("flashsale_orders", "Orders by status", orders)?;
+    writer.write_labeled_gauge("flashsale_orders", "Orders by status", orders)?;
     let revenue_series = |amount: fn(&Revenue) -> u64| {
         rows.iter().flat_map(move |row| {
             let revenues = row.stats.revenues().iter();
@@ -76,9 +80,17 @@ pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResu
         })
     };
     let help = "Total amount of all uncancelled orders, in minor currency units";
-    writer.gauges("flashsale_revenue_minor_units", help, revenue_series(|revenue| revenue.ordered_amount))?;
+    writer.write_labeled_gauge(
+        "flashsale_revenue_minor_units",
+        help,
+        revenue_series(|revenue| revenue.ordered_amount),
+    )?;
     let help = "Refunded part of the revenue, in minor currency units";
-    writer.gauges("flashsale_refunds_minor_units", help, revenue_series(|revenue| revenue.refunded_amount))
+    writer.write_labeled_gauge(
+        "flashsale_refunds_minor_units",
+        help,
+        revenue_series(|revenue| revenue.refunded_amount),
+    )
 }
 
 /// Returns the shared label of the products beyond `DISTINCT_LABELS_MAX`. It cannot collide with a product id

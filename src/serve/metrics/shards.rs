@@ -24,26 +24,30 @@ const REQUEST_STAGES: [RequestStage; 6] = [
 ];
 
 /// Writes stage latencies, backlog, batch sizes, clock spread, frozen products, payment alarms and disputes.
-pub(super) fn write_requests(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
+pub(super) fn write_request_metrics(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
     let stages = REQUEST_STAGES.iter().flat_map(|(stage, histogram)| {
         let labels = |shard: ShardId| [("shard", shard.to_string()), ("stage", (*stage).to_owned())];
         node.shard_stats().map(move |(shard, stats)| (labels(shard), histogram(stats).snapshot()))
     });
     let help = "Time spent in each stage of request processing";
-    writer.histograms("flashsale_stage_duration_seconds", help, stages)?;
+    writer.write_labeled_histogram("flashsale_stage_duration_seconds", help, stages)?;
     let backlogs = series_by_shard(node, |stats| stats.backlog());
     let help = "Attempts waiting to be proposed or for in-flight proposals to finish";
-    writer.gauges("flashsale_waiting_attempts", help, backlogs)?;
+    writer.write_labeled_gauge("flashsale_waiting_attempts", help, backlogs)?;
     let batches = series_by_shard(node, |stats| stats.batch_commands.snapshot());
-    writer.histograms("flashsale_batch_commands", "Commands per log entry proposed by this node", batches)?;
+    writer.write_labeled_histogram(
+        "flashsale_batch_commands",
+        "Commands per log entry proposed by this node",
+        batches,
+    )?;
     let spreads = series_by_shard(node, |stats| stats.clock_spread().0 as f64 / 1e3);
     let help = "Spread between the nodes' wall clocks, as measured by the shard's leader";
-    writer.gauges("flashsale_clock_spread_seconds", help, spreads)?;
+    writer.write_labeled_gauge("flashsale_clock_spread_seconds", help, spreads)?;
     let frozen = node.product_cache().frozen_counts();
     let frozen =
         local_shards(node).map(|(shard, _)| (shard_label(shard), frozen.get(&shard).copied().unwrap_or(0)));
     let help = "Products frozen after an invariant violation";
-    writer.gauges("flashsale_frozen_products", help, frozen)?;
+    writer.write_labeled_gauge("flashsale_frozen_products", help, frozen)?;
     let alarms = local_shards(node).flat_map(|(shard, stats)| {
         let AlarmCounts { unsettled, compensating, capture_failed, refund_returned, disputed: _ } =
             stats.alarms();
@@ -56,11 +60,11 @@ pub(super) fn write_requests(writer: &mut MetricWriter<'_, '_>, node: &Node) -> 
         kinds.map(|(kind, count)| ([("shard", shard.to_string()), ("kind", kind.to_owned())], count))
     });
     let help = "Open payment alarms, by kind";
-    writer.gauges("flashsale_payment_alarms", help, alarms)?;
+    writer.write_labeled_gauge("flashsale_payment_alarms", help, alarms)?;
     // Disputes stay open for weeks, so they have their own metric. As part of `flashsale_payment_alarms` they
     // would trigger the alert that pages an operator.
     let disputes = series_by_shard(node, |stats| *stats.alarms().disputed);
-    writer.gauges("flashsale_disputes_open", "Orders with an open dispute", disputes)
+    writer.write_labeled_gauge("flashsale_disputes_open", "Orders with an open dispute", disputes)
 }
 
 /// Returns the shards that have a replica on this node. The node's statistics for other shards are stale.
@@ -78,59 +82,71 @@ pub(super) fn shard_label(shard: ShardId) -> ShardLabel {
 }
 
 /// Writes leadership, lag, the active state machine version, state hash comparisons and peer connections.
-pub(super) fn write_replication(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
+pub(super) fn write_replication_metrics(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
     let is_leader =
-        node.group_statuses().map(|(shard, group)| (shard_label(shard), u64::from(group.is_leader)));
+        node.raft_group_statuses().map(|(shard, group)| (shard_label(shard), u64::from(group.is_leader)));
     let help = "1 if this node is the shard's leader, confirmed by a quorum";
-    writer.gauges("flashsale_raft_is_leader", help, is_leader)?;
+    writer.write_labeled_gauge("flashsale_raft_is_leader", help, is_leader)?;
     let voters = node
         .shard_stats()
         .map(|(shard, _)| (shard_label(shard), node.members(shard).target_voters().len() as u64));
-    writer.gauges("flashsale_raft_voters", "Voting replicas of the shard, on any node", voters)?;
-    let terms = node.group_statuses().map(|(shard, group)| (shard_label(shard), group.term));
-    writer.gauges("flashsale_raft_term", "Current Raft term, which increases with every election", terms)?;
+    writer.write_labeled_gauge(
+        "flashsale_raft_voters",
+        "Voting replicas of the shard, on any node",
+        voters,
+    )?;
+    let terms = node.raft_group_statuses().map(|(shard, group)| (shard_label(shard), group.term));
+    writer.write_labeled_gauge(
+        "flashsale_raft_term",
+        "Current Raft term, which increases with every election",
+        terms,
+    )?;
     let applied_indexes = series_by_shard(node, |stats| stats.applied_index());
-    writer.gauges("flashsale_raft_applied_index", "Last applied log index", applied_indexes)?;
+    writer.write_labeled_gauge("flashsale_raft_applied_index", "Last applied log index", applied_indexes)?;
     let lags = node.apply_lags().map(|(shard, lag)| (shard_label(shard), lag));
     let help = "Entries in this node's log that are not yet applied";
-    writer.gauges("flashsale_raft_apply_lag_entries", help, lags)?;
+    writer.write_labeled_gauge("flashsale_raft_apply_lag_entries", help, lags)?;
     let lags = node
         .replication_lags()
         .map(|(shard, follower, lag)| ([("shard", shard.to_string()), ("node", follower.to_string())], lag));
     let help = "Log entries that a follower is not yet known to have, reported by the leader";
-    writer.gauges("flashsale_raft_replication_lag_entries", help, lags)?;
+    writer.write_labeled_gauge("flashsale_raft_replication_lag_entries", help, lags)?;
     let active_state_machine_version =
         series_by_shard(node, |stats| u64::from(stats.active_state_machine_version()));
-    writer.gauges("flashsale_rules", "Active rules (state machine) version", active_state_machine_version)?;
+    writer.write_labeled_gauge(
+        "flashsale_rules",
+        "Active rules (state machine) version",
+        active_state_machine_version,
+    )?;
     let compared_indexes = series_by_shard(node, |stats| stats.compared_index());
     let help = "Log index of the last state hash comparison with other replicas";
-    writer.gauges("flashsale_raft_compared_index", help, compared_indexes)?;
-    let differing_counts = series_by_shard(node, |stats| stats.differing_replicas());
+    writer.write_labeled_gauge("flashsale_raft_compared_index", help, compared_indexes)?;
+    let differing_counts = series_by_shard(node, |stats| stats.differing_replica_count());
     let help = "Replicas whose state hash differed in the last comparison";
-    writer.gauges("flashsale_raft_differing_replicas", help, differing_counts)?;
+    writer.write_labeled_gauge("flashsale_raft_differing_replicas", help, differing_counts)?;
     let connected: BTreeSet<u64> = node.peers().connected_nodes().into_iter().collect();
     let mut peers = node.cluster_nodes();
     peers.remove(&node.config().node);
     let peers = peers.iter().map(|peer| ([("node", peer.to_string())], u64::from(connected.contains(peer))));
-    writer.gauges("flashsale_peer_connected", "1 if this node is connected to the peer", peers)
+    writer.write_labeled_gauge("flashsale_peer_connected", "1 if this node is connected to the peer", peers)
 }
 
 /// Writes the write-ahead log's counters and the disk's capacity.
-pub(super) fn write_storage(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
+pub(super) fn write_storage_metrics(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
     let stats = node.log_stats();
     let help = "Time to write and sync a frame of the log";
-    writer.histogram("flashsale_log_sync_duration_seconds", help, &stats.sync_latency)?;
-    writer.counter("flashsale_log_records", "Records written to the log", stats.records)?;
-    writer.counter("flashsale_log_written_bytes", "Bytes written to the log", stats.bytes)?;
+    writer.write_histogram("flashsale_log_sync_duration_seconds", help, &stats.sync_latency)?;
+    writer.write_counter("flashsale_log_records", "Records written to the log", stats.records_written)?;
+    writer.write_counter("flashsale_log_written_bytes", "Bytes written to the log", stats.bytes_written)?;
     let help = "Log entries read back from disk";
-    writer.counter("flashsale_log_reread_entries", help, stats.entries_reread)?;
-    writer.gauge("flashsale_log_segments", "Log segments that contain frames", stats.segments)?;
+    writer.write_counter("flashsale_log_reread_entries", help, stats.entries_reread)?;
+    writer.write_gauge("flashsale_log_segments", "Log segments that contain frames", stats.segment_count)?;
     let help = "1 while there is not enough disk space for the next log segment";
-    writer.gauge("flashsale_log_short_of_room", help, u64::from(node.disk_shortage().is_some()))?;
+    writer.write_gauge("flashsale_log_short_of_room", help, u64::from(node.disk_shortage().is_some()))?;
     // If `statvfs` fails, omit the disk metrics instead of failing the scrape.
     let Ok(disk) = rustix::fs::statvfs(&node.config().data_dir) else { return Ok(()) };
     let help = "Bytes available to this node on the data directory's file system";
-    writer.gauge("flashsale_disk_available_bytes", help, disk.f_bavail * disk.f_frsize)?;
+    writer.write_gauge("flashsale_disk_available_bytes", help, disk.f_bavail * disk.f_frsize)?;
     let help = "Size of the data directory's file system in bytes";
-    writer.gauge("flashsale_disk_size_bytes", help, disk.f_blocks * disk.f_frsize)
+    writer.write_gauge("flashsale_disk_size_bytes", help, disk.f_blocks * disk.f_frsize)
 }

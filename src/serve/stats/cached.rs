@@ -7,14 +7,14 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout};
 
 /// How long a caller waits for a refresh before it accepts the expired value.
-const READ_WAIT_MAX: Duration = Duration::from_millis(350);
+const REFRESH_WAIT_MAX: Duration = Duration::from_millis(350);
 /// How long after its expiry a value may still be returned.
 const STALENESS_MAX: Duration = Duration::from_secs(10);
 
 /// A value that is read again only when a caller finds it expired. At most one read runs at a time.
 pub(super) struct CachedValue<T> {
     latest: watch::Sender<Option<CacheEntry<T>>>,
-    read_permit: Arc<Semaphore>,
+    refresh_permit: Arc<Semaphore>,
 }
 
 struct CacheEntry<T> {
@@ -24,7 +24,7 @@ struct CacheEntry<T> {
 
 impl<T> Default for CachedValue<T> {
     fn default() -> CachedValue<T> {
-        CachedValue { latest: watch::Sender::new(None), read_permit: Arc::new(Semaphore::new(1)) }
+        CachedValue { latest: watch::Sender::new(None), refresh_permit: Arc::new(Semaphore::new(1)) }
     }
 }
 
@@ -38,7 +38,7 @@ impl<T: Clone + Send + Sync + 'static> CachedValue<T> {
         let has_expired =
             latest.borrow_and_update().as_ref().is_none_or(|entry| entry.expires_at <= Instant::now());
         if has_expired {
-            if let Ok(permit) = Arc::clone(&self.read_permit).try_acquire_owned() {
+            if let Ok(permit) = Arc::clone(&self.refresh_permit).try_acquire_owned() {
                 let sender = self.latest.clone();
                 // Spawn a task, so that the read completes even if its caller stops waiting.
                 tokio::spawn(async move {
@@ -47,7 +47,7 @@ impl<T: Clone + Send + Sync + 'static> CachedValue<T> {
                     drop(permit);
                 });
             }
-            let _timed_out = timeout(READ_WAIT_MAX, latest.changed()).await;
+            let _timed_out = timeout(REFRESH_WAIT_MAX, latest.changed()).await;
         }
         let is_acceptable = |entry: &CacheEntry<T>| entry.expires_at.elapsed() < STALENESS_MAX;
         let entry = latest.wait_for(|entry| entry.as_ref().is_some_and(is_acceptable)).await;

@@ -29,7 +29,7 @@ const CACHED_GROUPS_MAX: usize = 256;
 
 pub(super) struct NodeStatistics {
     node: Arc<Node>,
-    attempts: CachedValue<Arc<ClusterAttemptCounts>>,
+    attempt_counts: CachedValue<Arc<ClusterAttemptCounts>>,
     all_products: CachedValue<(SaleTotals, Arc<[GroupTotals]>)>,
     /// The cached totals of each requested product group. Groups without products get no entry.
     groups: Mutex<HashMap<GroupId, Arc<CachedValue<SaleTotals>>>>,
@@ -45,8 +45,8 @@ pub(super) fn share_attempt_counters(node: &Node, counters: AttemptCounters) {
 
 impl NodeStatistics {
     pub(super) fn new(node: &Arc<Node>) -> NodeStatistics {
-        let (attempts, all_products, groups) = Default::default();
-        NodeStatistics { node: Arc::clone(node), attempts, all_products, groups }
+        let (attempt_counts, all_products, groups) = Default::default();
+        NodeStatistics { node: Arc::clone(node), attempt_counts, all_products, groups }
     }
 
     /// Returns the cache entry of `group`, or `None` if the group has no products.
@@ -71,7 +71,7 @@ impl NodeStatistics {
             Some(cached.get_or_refresh(read_group(node(), group)).await)
         };
         let (attempts, (overall_totals, groups), group_totals) = tokio::join!(
-            self.attempts.get_or_refresh(read_attempts(node())),
+            self.attempt_counts.get_or_refresh(read_attempt_counts(node())),
             self.all_products.get_or_refresh(read_all_products(node())),
             read_group_totals
         );
@@ -92,7 +92,7 @@ impl StatsSource for NodeStatistics {
     }
 }
 
-async fn read_attempts(node: Arc<Node>) -> (Arc<ClusterAttemptCounts>, Duration) {
+async fn read_attempt_counts(node: Arc<Node>) -> (Arc<ClusterAttemptCounts>, Duration) {
     let convert = |counts| {
         let attempt_counts::AttemptCounts { started_at, outcomes, latency_buckets } = counts;
         AttemptCounts { started_at, outcomes, latency_buckets }
@@ -116,10 +116,10 @@ async fn read_group(node: Arc<Node>, group: GroupId) -> (SaleTotals, Duration) {
     let (shard, name) = (ProductId::from(&group).shard(node.config().shard_count), group.clone());
     let waiting_list_view = if node.serves_shard(shard) {
         node.inspect(shard, move |engine| engine.group_waiting_lists(&name).ok()).await.flatten()
-    } else if let Some(Ok(ShardResponse::WaitingLists(access))) =
+    } else if let Some(Ok(ShardResponse::WaitingLists(waiting_lists))) =
         node.local_query(shard, Query::WaitingLists(name)).await
     {
-        Some(*access)
+        Some(*waiting_lists)
     } else {
         None
     };

@@ -32,7 +32,7 @@ pub(super) fn sum_group(
     waiting_list_view: Option<&WaitingListsView>,
 ) -> SaleTotals {
     let mut totals = sum_products(cache, Some(group), |_| {});
-    waiting_list_view.into_iter().for_each(|access| totals.add_waiting_lists(access));
+    waiting_list_view.into_iter().for_each(|view| totals.add_waiting_lists(view));
     totals
 }
 
@@ -117,12 +117,12 @@ fn most_active_groups(mut groups: Vec<GroupTotals>) -> Vec<GroupTotals> {
         // `version` sums the products' change counters. Each counter starts at 1, which is not activity.
         (stage, Reverse(group.stock.version.saturating_sub(group.product_count)))
     };
-    let order =
+    let compare_groups =
         |one: &GroupTotals, other: &GroupTotals| (rank(one), &one.group).cmp(&(rank(other), &other.group));
     if groups.len() > LISTED_GROUPS_MAX {
-        groups.select_nth_unstable_by(LISTED_GROUPS_MAX, order);
+        groups.select_nth_unstable_by(LISTED_GROUPS_MAX, compare_groups);
         groups.truncate(LISTED_GROUPS_MAX);
     }
-    groups.sort_unstable_by(order);
+    groups.sort_unstable_by(compare_groups);
     groups
 }

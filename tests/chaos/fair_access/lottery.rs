@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
 use cluster::{
-    ApiRequest, Product, ReserveAttempt, TestBeacon, let_time_pass, timestamp_field, wait_until_some,
+    ApiRequest, Product, ReservationRequest, TestBeacon, let_time_pass, timestamp_field, wait_until_some,
 };
 use draw::{Proof, Ticket, VerifyOptions, parse_hex};
 use futures_util::future::join_all;
@@ -16,8 +16,8 @@ use serde_json::{Value, json};
 
 use super::{ARRIVAL_WINDOW_MS, SaleClient, TIMEOUT, event_types_and_buyers, expect_str, rfc3339};
 
-const BUYERS: u64 = 40;
-const UNITS: usize = 8;
+const BUYER_COUNT: u64 = 40;
+const UNIT_COUNT: usize = 8;
 
 pub(super) struct DrawSale<'a> {
     client: &'a SaleClient,
@@ -41,11 +41,11 @@ impl<'a> DrawSale<'a> {
         closes_at: SystemTime,
         beacon: &'a TestBeacon,
     ) -> DrawSale<'a> {
-        beacon.set_available(false);
-        client.api.put_product(&Product { stock: UNITS as u64, ..product.clone() }).await;
+        beacon.set_relay_available(false);
+        client.api.put_product(&Product { stock: UNIT_COUNT as u64, ..product.clone() }).await;
         let settings = json!({ "mode": "draw", "closes_at": rfc3339(closes_at), "draw_delay_seconds": 3 });
-        let access = client.call_access_settings(Method::PUT, &product.id, Some(settings)).await;
-        let round_due_at = timestamp_field(&access["draw"], "round_due_at").expect("a time");
+        let applied_settings = client.call_sale_mode_endpoint(Method::PUT, &product.id, Some(settings)).await;
+        let round_due_at = timestamp_field(&applied_settings["draw"], "round_due_at").expect("a time");
         DrawSale { client, beacon, product: product.id, round_due_at }
     }
 
@@ -55,9 +55,9 @@ impl<'a> DrawSale<'a> {
 
     /// Enters all buyers, makes the beacon available after the commitment, and waits until the draw is done.
     pub(super) async fn run(&self) -> DrawObservations {
-        let entries = join_all((0..BUYERS).map(|number| self.enter(number))).await;
+        let entries = join_all((0..BUYER_COUNT).map(|number| self.enter(number))).await;
         let committed_draw = self.wait_for_status("committed").await;
-        self.beacon.set_available(true);
+        self.beacon.set_relay_available(true);
         self.wait_for_status("done").await;
         DrawObservations { buyers_by_ticket: entries.into_iter().flatten().collect(), committed_draw }
     }
@@ -68,18 +68,18 @@ impl<'a> DrawSale<'a> {
         let (client, rng) = (self.client, &mut self.client.rng(2_000 + number));
         let buyer = format!("entrant-{number}");
         // The first buyers enter at once, before any leader is killed, so that entries outnumber the units.
-        let delay_ms = if number < 2 * UNITS as u64 { 0 } else { rng.below(ARRIVAL_WINDOW_MS) };
+        let delay_ms = if number < 2 * UNIT_COUNT as u64 { 0 } else { rng.below(ARRIVAL_WINDOW_MS) };
         let_time_pass(Duration::from_millis(delay_ms)).await;
-        let enter = ApiRequest::post(self.path("/entries")).buyer(&buyer);
-        let enter = enter.body(json!({ "product_id": self.product }));
-        let entry = client.call(rng, &enter).await;
+        let entry_request = ApiRequest::post(self.path("/entries")).buyer(&buyer);
+        let entry_request = entry_request.body(json!({ "product_id": self.product }));
+        let entry = client.call(rng, &entry_request).await;
         if entry.status == 409 {
             return None;
         }
         assert_eq!(entry.status, 200, "{entry:?}");
-        let reserve = ReserveAttempt::new(&self.product, &buyer, &self.product).request();
-        assert_eq!(client.call(rng, &reserve).await.str_field("code"), "not_admitted");
-        assert_eq!(client.call_expecting_success(rng, &enter).await["ticket"], entry.body["ticket"]);
+        let reserve_request = ReservationRequest::new(&self.product, &buyer, &self.product).request();
+        assert_eq!(client.call(rng, &reserve_request).await.str_field("code"), "not_admitted");
+        assert_eq!(client.call_expecting_success(rng, &entry_request).await["ticket"], entry.body["ticket"]);
         Some((parse_hex(entry.str_field("ticket")).expect("a ticket"), buyer))
     }
 
@@ -97,7 +97,7 @@ impl<'a> DrawSale<'a> {
         let (client, rng) = (self.client, &mut self.client.rng(3_000));
         let request = ApiRequest::get(self.path("/proof"));
         let mut proofs = BTreeSet::new();
-        for node in cluster::NODES {
+        for node in cluster::NODE_IDS {
             let fetch = || client.api.client.send_for_text(node, &request);
             proofs.insert(wait_until_some("a node serves the proof", TIMEOUT, fetch).await);
         }
@@ -112,7 +112,7 @@ impl<'a> DrawSale<'a> {
         proof.committed_late = false;
         let commitment = Some(parse_hex(expect_str(&committed_draw["commitment"])).expect("a commitment"));
         let report = proof.verify(&self.beacon.chain(), &VerifyOptions { ticket: None, commitment });
-        assert_eq!(report.expect("the proof is valid").winner_count, UNITS);
+        assert_eq!(report.expect("the proof is valid").winner_count, UNIT_COUNT);
         assert!(
             proof.entries.iter().map(|entry| &entry.ticket).eq(buyers_by_ticket.keys()),
             "{proof:?}: {buyers_by_ticket:?}"
@@ -122,11 +122,11 @@ impl<'a> DrawSale<'a> {
         let ranking = proof.draw_winners(signature).expect("a valid manifest").into_iter();
         let ranking: Vec<String> =
             ranking.map(|index| buyers_by_ticket[&proof.entries[index as usize].ticket].clone()).collect();
-        assert!(ranking.len() > UNITS, "the draw has no losers");
+        assert!(ranking.len() > UNIT_COUNT, "the draw has no losers");
         for (rank, buyer) in ranking.iter().enumerate() {
             let get = |path: String| ApiRequest::get(path).buyer(buyer);
             let entry = client.call_expecting_success(rng, &get(self.path("/entries"))).await;
-            if rank < UNITS {
+            if rank < UNIT_COUNT {
                 assert_eq!(entry["status"], "won", "{buyer}: {entry}");
                 let path = format!("/v1/reservations/{}", expect_str(&entry["reservation_id"]));
                 assert_eq!(client.call_expecting_success(rng, &get(path)).await["status"], "held", "{buyer}");
@@ -135,7 +135,7 @@ impl<'a> DrawSale<'a> {
                 let path = format!("/v1/products/{}/waitlist", self.product);
                 assert_eq!(
                     client.call_expecting_success(rng, &get(path)).await["ahead"],
-                    rank - UNITS,
+                    rank - UNIT_COUNT,
                     "{buyer}"
                 );
             }
@@ -146,7 +146,7 @@ impl<'a> DrawSale<'a> {
     /// Returns how `events` break these rules: each entry wins or loses once, in `ranking` order, and only
     /// winners get a reservation.
     pub(super) fn violations(&self, ranking: &[String], events: &[Value]) -> Vec<String> {
-        let (winners, losers) = ranking.split_at(UNITS);
+        let (winners, losers) = ranking.split_at(UNIT_COUNT);
         let events = event_types_and_buyers(events, &self.product);
         let compare = |(kind, expected): (&str, &[String])| {
             let actual: Vec<&str> =

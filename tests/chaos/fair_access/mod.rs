@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime};
 
 use cluster::invariants::check_cluster_state;
 use cluster::{
-    Api, ApiRequest, ApiResponse, Cluster, ClusterSettings, NODES, Product, TestBeacon, TestRng,
+    Api, ApiRequest, ApiResponse, Cluster, ClusterSettings, NODE_IDS, Product, TestBeacon, TestRng,
     by_test_run_length, env_number, let_time_pass, wait_until_empty,
 };
 use reqwest::Method;
@@ -49,7 +49,7 @@ async fn queues_waitlists_and_draws_survive_leader_kills() {
 async fn run_sale(cluster: &mut Cluster, beacon: &TestBeacon, number: u16) -> u32 {
     let client = &SaleClient { api: cluster.api.clone(), seed: cluster.seed + u64::from(number) };
     let product = |name| Product::on_shard(number % 3, &format!("{name}{number}"), 0);
-    let start = client.call_as_admin(ApiRequest::get("/v1/events?after=now")).await;
+    let feed_start_page = client.call_as_admin(ApiRequest::get("/v1/events?after=now")).await;
     let opens_at = SystemTime::now() + JOIN_PERIOD;
     let queue = QueueSale::create(client, product("queue"), opens_at).await;
     let draw = DrawSale::create(client, product("draw"), opens_at, beacon).await;
@@ -79,7 +79,7 @@ async fn run_sale(cluster: &mut Cluster, beacon: &TestBeacon, number: u16) -> u3
     check_cluster_state(cluster, &[]).await;
     let ranking = draw.check_proof_and_results(&draw_observations).await;
     wait_until_empty("the events agree with what the buyers saw", Duration::from_secs(10), || async {
-        let events = client.read_events(start["next_cursor"].as_str().expect("a cursor")).await;
+        let events = client.read_events(feed_start_page["next_cursor"].as_str().expect("a cursor")).await;
         let queue = queue.violations(&queue_entries, &events);
         [queue, waitlist.violations(&waitlist_entries, &events), draw.violations(&ranking, &events)].concat()
     })
@@ -112,7 +112,7 @@ impl SaleClient {
 
     /// Sends `request`, trying a random node first.
     async fn call(&self, rng: &mut TestRng, request: &ApiRequest) -> ApiResponse {
-        self.api.call(rng.pick(&NODES), request).await
+        self.api.call(rng.pick(&NODE_IDS), request).await
     }
 
     /// Returns the body of a response that must be a success.
@@ -127,7 +127,7 @@ impl SaleClient {
     }
 
     /// Reads or changes the settings that select how a product group is sold: openly, by queue or by lottery.
-    async fn call_access_settings(&self, method: Method, group: &str, body: Option<Value>) -> Value {
+    async fn call_sale_mode_endpoint(&self, method: Method, group: &str, body: Option<Value>) -> Value {
         self.call_as_admin(ApiRequest {
             body,
             ..ApiRequest::new(method, format!("/v1/groups/{group}/access"))

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::future::ready;
 use std::time::{Duration, Instant, SystemTime};
 
-use cluster::{ApiRequest, Product, ReserveAttempt, TestRng, confirm_request, let_time_pass, wait_until};
+use cluster::{ApiRequest, Product, ReservationRequest, TestRng, confirm_request, let_time_pass, wait_until};
 use futures_util::future::join_all;
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -19,15 +19,15 @@ use super::{
     ARRIVAL_WINDOW_MS, POLL_INTERVAL, SaleClient, TIMEOUT, event_types_and_buyers, expect_str, rfc3339,
 };
 
-const EARLY_BUYERS: u64 = 36;
-const BUYERS: u64 = 56;
+const EARLY_BUYER_COUNT: u64 = 36;
+const BUYER_COUNT: u64 = 56;
 
 pub(super) struct QueueSale<'a> {
     client: &'a SaleClient,
-    product: String,
+    product_id: String,
     /// The number of early buyers who have seen a position.
     buyers_with_position: Cell<u64>,
-    orders: Cell<u64>,
+    order_count: Cell<u64>,
 }
 
 impl<'a> QueueSale<'a> {
@@ -38,48 +38,55 @@ impl<'a> QueueSale<'a> {
     ) -> QueueSale<'a> {
         // Use more stock than the buyers can take, because a sell-out could make the queue admit a buyer
         // twice.
-        client.api.put_product(&Product { stock: 2 * BUYERS, ..product.clone() }).await;
+        client.api.put_product(&Product { stock: 2 * BUYER_COUNT, ..product.clone() }).await;
         let settings = json!({
             "mode": "queue", "max_active": 12, "admission_seconds": 3, "opens_at": rfc3339(opens_at), "paused": true,
         });
-        client.call_access_settings(Method::PUT, &product.id, Some(settings)).await;
-        QueueSale { client, product: product.id, buyers_with_position: Cell::new(0), orders: Cell::new(0) }
+        client.call_sale_mode_endpoint(Method::PUT, &product.id, Some(settings)).await;
+        QueueSale {
+            client,
+            product_id: product.id,
+            buyers_with_position: Cell::new(0),
+            order_count: Cell::new(0),
+        }
     }
 
     /// Runs all buyers, and waits until the queue is empty and no admission is active.
     pub(super) async fn run(&self) -> Vec<AcknowledgedEntry> {
         let resume = async {
             wait_until("the queue is shuffled", TIMEOUT, || {
-                ready(self.buyers_with_position.get() == EARLY_BUYERS)
+                ready(self.buyers_with_position.get() == EARLY_BUYER_COUNT)
             })
             .await;
             self.client
-                .call_access_settings(Method::PATCH, &self.product, Some(json!({ "paused": false })))
+                .call_sale_mode_endpoint(Method::PATCH, &self.product_id, Some(json!({ "paused": false })))
                 .await;
         };
-        let (entries, ()) = tokio::join!(join_all((0..BUYERS).map(|number| self.run_buyer(number))), resume);
-        let queue =
-            async || self.client.call_access_settings(Method::GET, &self.product, None).await["queue"].take();
+        let (entries, ()) =
+            tokio::join!(join_all((0..BUYER_COUNT).map(|number| self.run_buyer(number))), resume);
+        let queue = async || {
+            self.client.call_sale_mode_endpoint(Method::GET, &self.product_id, None).await["queue"].take()
+        };
         wait_until("every slot is free", TIMEOUT, || async { queue().await["active"] == 0 }).await;
         let queue = queue().await;
-        assert!(queue["waiting"] == 0 && queue["admitted_total"] == BUYERS, "{queue}");
-        assert!(queue["seed"].is_string() && self.orders.get() > 0, "{queue}");
+        assert!(queue["waiting"] == 0 && queue["admitted_total"] == BUYER_COUNT, "{queue}");
+        assert!(queue["seed"].is_string() && self.order_count.get() > 0, "{queue}");
         entries
     }
 
     async fn run_buyer(&self, number: u64) -> AcknowledgedEntry {
         let (client, rng, buyer) = (self.client, &mut self.client.rng(number), format!("buyer-{number}"));
         let request = |method| {
-            ApiRequest::new(method, format!("/v1/groups/{}/queue", self.product)).buyer(buyer.clone())
+            ApiRequest::new(method, format!("/v1/groups/{}/queue", self.product_id)).buyer(buyer.clone())
         };
-        let is_early = number < EARLY_BUYERS;
+        let is_early = number < EARLY_BUYER_COUNT;
         wait_until("the queue opens", TIMEOUT, || ready(is_early || self.buyers_with_position.get() > 0))
             .await;
         let_time_pass(Duration::from_millis(rng.below(ARRIVAL_WINDOW_MS))).await;
         let sent_at = (!is_early).then(Instant::now);
         let mut place = client.call_expecting_success(rng, &request(Method::POST)).await;
         let (acknowledged_at, mut initial_positions) = (Instant::now(), BTreeSet::new());
-        let reserve = ReserveAttempt::new(&self.product, &buyer, &self.product).request();
+        let reserve_request = ReservationRequest::new(&self.product_id, &buyer, &self.product_id).request();
         while place["status"] == "waiting" {
             assert!(acknowledged_at.elapsed() < TIMEOUT, "{buyer} is still waiting: {place}");
             if let Some(ahead) = place["ahead"].as_u64().filter(|_| place["state"] == "paused") {
@@ -92,7 +99,7 @@ impl<'a> QueueSale<'a> {
             if rng.below(10) == 0 {
                 // Try to reserve while still waiting. If this succeeds, the buyer must have just been
                 // admitted, which `violations` checks against the events.
-                let response = client.call(rng, &reserve).await;
+                let response = client.call(rng, &reserve_request).await;
                 assert!(
                     response.status == 201 || response.str_field("code") == "not_admitted",
                     "{response:?}"
@@ -112,25 +119,25 @@ impl<'a> QueueSale<'a> {
                 let response = client.call(rng, &request(Method::DELETE)).await;
                 assert!(matches!(response.status, 204 | 404), "{response:?}");
             }
-            _ => self.buy(rng, &buyer, &reserve).await,
+            _ => self.buy(rng, &buyer, &reserve_request).await,
         }
         AcknowledgedEntry { buyer, sent_at, acknowledged_at, initial_positions }
     }
 
-    async fn buy(&self, rng: &mut TestRng, buyer: &str, reserve: &ApiRequest) {
-        let response = self.client.call(rng, reserve).await;
+    async fn buy(&self, rng: &mut TestRng, buyer: &str, reserve_request: &ApiRequest) {
+        let response = self.client.call(rng, reserve_request).await;
         if response.status == 201 {
             self.client
                 .call_expecting_success(rng, &confirm_request(expect_str(&response.body["id"]), buyer))
                 .await;
-            self.orders.set(self.orders.get() + 1);
+            self.order_count.set(self.order_count.get() + 1);
         } else {
             // The admission has a time limit, which can run out during a Raft leader election.
             assert_eq!(response.str_field("code"), "not_admitted", "{response:?}");
-            let place = ApiRequest::get(format!("/v1/groups/{}/queue", self.product)).buyer(buyer);
+            let place_request = ApiRequest::get(format!("/v1/groups/{}/queue", self.product_id)).buyer(buyer);
             wait_until("the refused buyer's admission has expired", TIMEOUT, || async {
                 let_time_pass(POLL_INTERVAL).await;
-                self.client.api.call(response.node, &place).await.str_field("status") == "expired"
+                self.client.api.call(response.node, &place_request).await.str_field("status") == "expired"
             })
             .await;
         }
@@ -138,14 +145,14 @@ impl<'a> QueueSale<'a> {
 
     pub(super) fn violations(&self, entries: &[AcknowledgedEntry], events: &[Value]) -> Vec<String> {
         let (mut admitted, mut violations) = (Vec::new(), Vec::new());
-        for (kind, buyer) in event_types_and_buyers(events, &self.product) {
+        for (kind, buyer) in event_types_and_buyers(events, &self.product_id) {
             if kind == "admission" {
                 admitted.push(buyer);
             } else if !admitted.contains(&buyer) {
                 violations.push(format!("{buyer} got units without an admission"));
             }
         }
-        violations.extend(service_order::violations(entries, &admitted));
+        violations.extend(service_order::find_order_violations(entries, &admitted));
         violations
     }
 }

@@ -15,7 +15,7 @@ pub(super) struct AcknowledgedEntry {
 }
 
 /// Checks `entries` against `served_buyers`, which is in service order. Returns one message per violation.
-pub(super) fn violations(entries: &[AcknowledgedEntry], served_buyers: &[&str]) -> Vec<String> {
+pub(super) fn find_order_violations(entries: &[AcknowledgedEntry], served_buyers: &[&str]) -> Vec<String> {
     let served_position =
         |entry: &AcknowledgedEntry| served_buyers.iter().position(|&buyer| buyer == entry.buyer);
     let mut violations = Vec::new();
@@ -54,9 +54,9 @@ fn detects_lost_duplicated_and_overtaken_entries() {
         }
     };
     let entries = [entry("a", 0, None), entry("b", 1, None)];
-    assert_eq!(violations(&entries, &["a", "b"]), [""; 0]);
+    assert_eq!(find_order_violations(&entries, &["a", "b"]), [""; 0]);
     for served in [&["a"][..], &["a", "a"], &["a", "b", "b"], &["b", "a"]] {
-        assert!(!violations(&entries, served).is_empty(), "{served:?}");
+        assert!(!find_order_violations(&entries, served).is_empty(), "{served:?}");
     }
-    assert!(!violations(&[entry("a", 0, Some(1))], &["a"]).is_empty());
+    assert!(!find_order_violations(&[entry("a", 0, Some(1))], &["a"]).is_empty());
 }

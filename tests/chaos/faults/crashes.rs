@@ -4,38 +4,42 @@ use std::time::{Duration, Instant};
 
 use cluster::invariants::{check_cluster_state, grant_order};
 use cluster::{
-    AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODES, Product,
+    AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODE_IDS, Product,
     assert_no_violations, by_test_run_length, count_ambiguous, count_granted, is_full_test_run,
 };
 
 /// Units per product, in the tests whose load creates a new product whenever one sells out.
 const STOCK: u64 = 150;
 /// An election timeout so long that a test can tell whether a failover waited for it.
-const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
+const LONG_ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns a load profile that keeps many requests in flight at the time of a kill.
 fn high_concurrency_profile() -> LoadProfile {
-    LoadProfile { buyers: 64, pause: Duration::from_millis(1), ..LoadProfile::default() }
+    LoadProfile { buyer_count: 64, pause: Duration::from_millis(1), ..LoadProfile::default() }
 }
 
 #[tokio::test]
 async fn acknowledged_writes_survive_killing_all_nodes() {
     let mut cluster = Cluster::start(ClusterSettings::default()).await;
     let mut probe = AvailabilityProbe::start(&cluster).await;
-    let load =
-        BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), high_concurrency_profile()).await;
+    let load = BuyerLoad::start_with_stock_sampling(
+        &cluster,
+        Product::new("shoe", STOCK),
+        high_concurrency_profile(),
+    )
+    .await;
     for _ in 0..2 {
-        load.wait_for_grants(300).await;
-        cluster.kill(&NODES);
+        load.wait_for_reserved_units(300).await;
+        cluster.kill(&NODE_IDS);
         let healed_at = Instant::now();
-        NODES.into_iter().for_each(|node| cluster.start_node(node));
+        NODE_IDS.into_iter().for_each(|node| cluster.start_node(node));
         probe.assert_recovers(healed_at).await;
         cluster.wait_until_ready().await;
-        if !is_full_test_run() && load.was_interrupted() {
+        if !is_full_test_run() && load.had_unknown_outcome() {
             break;
         }
     }
-    load.wait_for_grants(1).await;
+    load.wait_for_reserved_units(1).await;
     let records = load.stop_and_check(&cluster).await;
     assert!(count_ambiguous(&records) > 0, "no kill interrupted a request");
 }
@@ -43,23 +47,23 @@ async fn acknowledged_writes_survive_killing_all_nodes() {
 #[tokio::test]
 async fn sale_survives_repeated_leader_kills() {
     // The stock must last until the last kill.
-    let (kills, stock) = by_test_run_length((2, 1_100), (4, 2_000));
+    let (kill_count, stock) = by_test_run_length((2, 1_100), (4, 2_000));
     let mut cluster = Cluster::start(ClusterSettings::default()).await;
     let mut probe = AvailabilityProbe::start(&cluster).await;
     // No cancellations, so a sold-out product stays sold out.
     let profile =
         LoadProfile { cancel_percent: 0, replaces_sold_out_product: false, ..LoadProfile::default() };
-    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", stock), profile).await;
-    for _ in 0..kills {
-        load.wait_for_grants(50).await;
+    let load = BuyerLoad::start_with_stock_sampling(&cluster, Product::new("shoe", stock), profile).await;
+    for _ in 0..kill_count {
+        load.wait_for_reserved_units(50).await;
         let leader = cluster.leader_of("shoe").await;
         cluster.kill(&[leader]);
         probe.assert_recovers(Instant::now()).await;
-        load.wait_for_grants(1).await;
+        load.wait_for_reserved_units(1).await;
         cluster.start_and_wait(&[leader]).await;
     }
     load.disable_pauses();
-    load.wait_for_total_grants(stock).await;
+    load.wait_for_total_reserved_units(stock).await;
     let records = load.stop_and_check(&cluster).await;
     assert_eq!(count_granted(&records), stock, "grants must equal the stock");
     assert_no_violations(&grant_order::violations(&records));
@@ -68,19 +72,19 @@ async fn sale_survives_repeated_leader_kills() {
 #[tokio::test]
 async fn killed_leader_is_replaced_before_election_timeout() {
     let mut cluster = Cluster::prepare(ClusterSettings::default());
-    for (name, timeout) in [("MIN", ELECTION_TIMEOUT), ("MAX", 2 * ELECTION_TIMEOUT)] {
+    for (name, timeout) in [("MIN", LONG_ELECTION_TIMEOUT), ("MAX", 2 * LONG_ELECTION_TIMEOUT)] {
         let variable = format!("FLASHSALE__CLUSTER__ELECTION_TIMEOUT_{name}");
         cluster.set_env(&variable, &format!("{}s", timeout.as_secs()));
     }
     cluster.start_all().await;
     let load = BuyerLoad::start(&cluster, Product::new("shoe", 1_000), LoadProfile::default()).await;
-    load.wait_for_grants(20).await;
-    for _ in NODES {
+    load.wait_for_reserved_units(20).await;
+    for _ in NODE_IDS {
         let leader = cluster.leader_of("shoe").await;
         cluster.kill(&[leader]);
         let killed_at = Instant::now();
-        load.wait_for_grants(20).await;
-        assert!(killed_at.elapsed() < ELECTION_TIMEOUT, "failover waited for the election timeout");
+        load.wait_for_reserved_units(20).await;
+        assert!(killed_at.elapsed() < LONG_ELECTION_TIMEOUT, "failover waited for the election timeout");
         cluster.start_and_wait(&[leader]).await;
     }
     check_cluster_state(&cluster, &load.stop().await).await;
@@ -88,30 +92,38 @@ async fn killed_leader_is_replaced_before_election_timeout() {
 
 #[tokio::test]
 async fn five_nodes_keep_selling_after_two_leaders_are_killed() {
-    let mut cluster = Cluster::start(ClusterSettings { nodes: 5, ..ClusterSettings::default() }).await;
-    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
+    let mut cluster =
+        Cluster::start(ClusterSettings { storage_node_count: 5, ..ClusterSettings::default() }).await;
+    let load =
+        BuyerLoad::start_with_stock_sampling(&cluster, Product::new("shoe", STOCK), LoadProfile::default())
+            .await;
     let mut killed = Vec::new();
     for _ in 0..2 {
-        load.wait_for_grants(40).await;
+        load.wait_for_reserved_units(40).await;
         let leader = cluster.leader_of("shoe").await;
         cluster.kill(&[leader]);
         killed.push(leader);
     }
-    load.wait_for_grants(STOCK).await;
+    load.wait_for_reserved_units(STOCK).await;
     cluster.start_and_wait(&killed).await;
     load.stop_and_check(&cluster).await;
 }
 
 #[tokio::test]
 async fn one_node_keeps_every_acknowledged_write_across_kills() {
-    let mut cluster = Cluster::start(ClusterSettings { nodes: 1, ..ClusterSettings::with_small_log() }).await;
-    let load =
-        BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), high_concurrency_profile()).await;
+    let mut cluster =
+        Cluster::start(ClusterSettings { storage_node_count: 1, ..ClusterSettings::with_small_log() }).await;
+    let load = BuyerLoad::start_with_stock_sampling(
+        &cluster,
+        Product::new("shoe", STOCK),
+        high_concurrency_profile(),
+    )
+    .await;
     for _ in 0..2 {
-        load.wait_for_grants(200).await;
+        load.wait_for_reserved_units(200).await;
         cluster.kill(&[1]);
         cluster.start_and_wait(&[1]).await;
     }
-    load.wait_for_grants(1).await;
+    load.wait_for_reserved_units(1).await;
     load.stop_and_check(&cluster).await;
 }

@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cluster::{Cluster, ClusterSettings, Product, ReserveAttempt, let_time_pass};
+use cluster::{Cluster, ClusterSettings, Product, ReservationRequest, let_time_pass};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -13,21 +13,21 @@ use tokio::net::TcpStream;
 const CLIENT_TIMEOUT: Duration = Duration::from_millis(300);
 
 #[tokio::test]
-async fn request_read_after_pause_is_not_granted_after_refusal() {
+async fn paused_node_rejects_request_whose_retry_was_refused() {
     let mut cluster = Cluster::start(ClusterSettings::light_load()).await;
     cluster.api.put_product(&Product::new("shoe", 1)).await;
     let leader = cluster.leader_of("shoe").await;
-    let [paused, other] = cluster.other_nodes(leader);
-    let held = cluster.api.call(leader, &ReserveAttempt::new("shoe", "first", "first").request()).await;
+    let [paused_node, other_node] = cluster.other_nodes(leader);
+    let held = cluster.api.call(leader, &ReservationRequest::new("shoe", "first", "first").request()).await;
 
-    cluster.pause(paused);
-    let unread_connection = send_reservation(cluster.ports.http(paused)).await;
+    cluster.pause(paused_node);
+    let unread_connection = send_reservation(cluster.ports.http(paused_node)).await;
     let_time_pass(CLIENT_TIMEOUT).await;
-    let refused = read_response(send_reservation(cluster.ports.http(other)).await).await;
+    let refused = read_response(send_reservation(cluster.ports.http(other_node)).await).await;
     assert!(refused.starts_with("HTTP/1.1 409") && refused.contains("sold_out"), "{refused}");
     let cancelled = cluster.api.call(leader, &cluster::cancel_request(held.str_field("id"), "first")).await;
     assert_eq!(cancelled.status, 200, "{cancelled:?}");
-    cluster.resume(paused);
+    cluster.resume(paused_node);
 
     let late = read_response(unread_connection).await;
     assert!(late.starts_with("HTTP/1.1 503") && late.contains("unavailable"), "{late}");

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cluster::invariants::check_cluster_state;
 use cluster::{
-    ApiRequest, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, ReserveAttempt, SmallDisk,
+    ApiRequest, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, ReservationRequest, SmallDisk,
     wait_until,
 };
 
@@ -15,7 +15,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 const SEGMENT_FILL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Number of holds that the paused follower misses, enough to disqualify it as the target of a leadership
 /// transfer.
-const MISSED_HOLDS: u32 = 100;
+const MISSED_HOLD_COUNT: u32 = 100;
 /// Number of holds that fills more than two 2 MiB segments. Each hold is its own log entry and takes at least
 /// one 4 KiB page.
 const HOLDS_MAX: u64 = 1_100;
@@ -24,10 +24,11 @@ const HOLDS_MAX: u64 = 1_100;
 async fn full_disk_transfers_leadership_then_exits_without_data_loss() {
     // This test takes no snapshot, but the log can still free a segment by rewriting the segment's live
     // entries. Use small segments, so that they quickly fill with live entries and cannot be freed.
-    let profile = LoadProfile { buyers: 48, pause: Duration::from_millis(150), ..LoadProfile::default() };
+    let profile =
+        LoadProfile { buyer_count: 48, pause: Duration::from_millis(150), ..LoadProfile::default() };
     let (mut cluster, disk, product) = start_with_small_disk(1 << 20).await;
     let load = BuyerLoad::start(&cluster, product, profile).await;
-    load.wait_for_grants(20).await;
+    load.wait_for_reserved_units(20).await;
 
     cluster.timeline.record("fill the disk of 1");
     disk.fill();
@@ -44,10 +45,10 @@ async fn full_disk_transfers_leadership_then_exits_without_data_loss() {
         not_ready.status == 503 && not_ready.body.to_string().contains("free disk space"),
         "{not_ready:?}"
     );
-    load.wait_for_grants(20).await;
+    load.wait_for_reserved_units(20).await;
 
     cluster.timeline.record("free space on the disk of 1");
-    disk.free_space();
+    disk.remove_filler();
     wait_until("node 1 reports enough disk space", WAIT_TIMEOUT, || async {
         low_disk_gauge(&cluster).await == Some(0)
     })
@@ -59,7 +60,7 @@ async fn full_disk_transfers_leadership_then_exits_without_data_loss() {
     load.disable_pauses();
     disk.fill();
     let status = loop {
-        load.wait_for_grants(50).await;
+        load.wait_for_reserved_units(50).await;
         if let Some(status) = cluster.node(1).try_wait() {
             break status;
         }
@@ -67,11 +68,11 @@ async fn full_disk_transfers_leadership_then_exits_without_data_loss() {
     assert_eq!(status.code(), Some(1), "expected exit code 1: {status}");
     assert_eq!(cluster.node(1).count_in_log("no disk space left in"), 1, "the cause is logged once");
     assert_eq!(cluster.node(1).count_in_log("panicked"), 0);
-    load.wait_for_grants(20).await;
+    load.wait_for_reserved_units(20).await;
 
-    disk.free_space();
+    disk.remove_filler();
     cluster.start_and_wait(&[1]).await;
-    load.wait_for_grants(20).await;
+    load.wait_for_reserved_units(20).await;
     check_cluster_state(&cluster, &load.stop().await).await;
 }
 
@@ -96,7 +97,7 @@ async fn node_with_full_disk_leads_when_no_other_can() {
     let leader = cluster.leader_of(&product_id).await;
     let lagging = if leader == 2 { 3 } else { 2 };
     cluster.pause(lagging);
-    for _ in 0..MISSED_HOLDS {
+    for _ in 0..MISSED_HOLD_COUNT {
         create_hold(&cluster, &product_id, &mut hold_count, leader).await;
     }
     cluster.kill(&[leader]);
@@ -119,7 +120,7 @@ async fn start_with_small_disk(segment_bytes: u32) -> (Cluster, SmallDisk, Produ
     let mut cluster = Cluster::prepare(ClusterSettings { segment_bytes, ..ClusterSettings::default() });
     // Large enough that the load does not fill the disk while a test waits for the node to report free space.
     let disk = SmallDisk::mount(&cluster.data_dir(1), "256m");
-    cluster.node(1).set_launcher(disk.launcher());
+    cluster.node(1).set_launcher(disk.wrapper_command());
     cluster.start_all().await;
     let product = Product::on_shard(SHARD, "shoe", 100_000);
     wait_until("node 1 leads", WAIT_TIMEOUT, || async { cluster.leader_of(&product.id).await == 1 }).await;
@@ -129,7 +130,7 @@ async fn start_with_small_disk(segment_bytes: u32) -> (Cluster, SmallDisk, Produ
 /// Reserves one unit for a new buyer and increments `hold_count`.
 async fn create_hold(cluster: &Cluster, product: &str, hold_count: &mut u64, first_node: u64) {
     *hold_count += 1;
-    let attempt = ReserveAttempt::new(product, format!("buyer-{hold_count}"), "hold");
+    let attempt = ReservationRequest::new(product, format!("buyer-{hold_count}"), "hold");
     let response = cluster.api.call(first_node, &attempt.request()).await;
     assert!(response.is_success(), "{response:?}");
 }

@@ -27,7 +27,7 @@ async fn node_with_corrupt_file_refuses_to_start() {
     let mut cluster = Cluster::start(ClusterSettings::with_small_log()).await;
     let mut probe = AvailabilityProbe::start(&cluster).await;
     let profile =
-        LoadProfile { buyers: 64, pause: Duration::ZERO, cancel_percent: 90, ..LoadProfile::default() };
+        LoadProfile { buyer_count: 64, pause: Duration::ZERO, cancel_percent: 90, ..LoadProfile::default() };
     let load = BuyerLoad::start(&cluster, Product::new("shoe", 1_000_000), profile).await;
     wait_until("every node has a snapshot", Duration::from_secs(90), || async {
         let shard = cluster.api.shard(1, shard_of("shoe")).await;
@@ -58,11 +58,11 @@ async fn node_with_corrupt_file_refuses_to_start() {
     std::fs::rename(&snapshot, &moved).expect("rename succeeds");
     let exit = cluster.start_expecting_exit(victim).await;
     let directory = snapshot.parent().expect("path has a parent").display().to_string();
-    exit.assert_last_line(1, &["a snapshot file is missing", &directory]);
+    exit.assert_last_stderr_line(1, &["a snapshot file is missing", &directory]);
     std::fs::rename(&moved, &snapshot).expect("rename succeeds");
 
     probe.measure_recovery(killed_at).await;
-    load.wait_for_grants(1).await;
+    load.wait_for_reserved_units(1).await;
     cluster.start_and_wait(&[victim]).await;
     load.stop().await;
 }
@@ -98,7 +98,7 @@ fn files_with_suffix(directory: &Path, suffix: &str) -> Vec<PathBuf> {
 #[track_caller]
 fn reported_offset(exit: &CliOutput, file: &Path) -> u64 {
     let prefix = format!("{} is corrupt at byte ", file.display());
-    exit.assert_last_line(1, &[&prefix]);
+    exit.assert_last_stderr_line(1, &[&prefix]);
     let (_, rest) = exit.stderr.rsplit_once(&prefix).expect("the last line has the prefix");
     let digits: String = rest.chars().take_while(char::is_ascii_digit).collect();
     digits.parse().expect("a number")
@@ -109,14 +109,14 @@ async fn torn_frame_is_discarded_on_restart() {
     let mut cluster = Cluster::start(ClusterSettings::default()).await;
     let load =
         BuyerLoad::start(&cluster, Product::on_shard(SHARD, "shoe", 400), LoadProfile::default()).await;
-    load.wait_for_grants(20).await;
+    load.wait_for_reserved_units(20).await;
     let leader = cluster.leader_of(&load.current_product()).await;
     for victim in [leader, cluster.other_nodes(leader)[0]] {
         cluster.kill(&[victim]);
         append_torn_frame(&cluster.data_dir(victim).join("log")).await;
         cluster.start_and_wait(&[victim]).await;
         assert_eq!(cluster.node(victim).count_in_log("discarding torn final frame"), 1);
-        load.wait_for_grants(20).await;
+        load.wait_for_reserved_units(20).await;
     }
     check_cluster_state(&cluster, &load.stop().await).await;
 }

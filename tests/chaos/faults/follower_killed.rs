@@ -17,13 +17,15 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 async fn killed_follower_catches_up_from_log() {
     let mut cluster = Cluster::start(ClusterSettings::default()).await;
     let mut probe = AvailabilityProbe::start(&cluster).await;
-    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
-    load.wait_for_total_grants(50).await;
+    let load =
+        BuyerLoad::start_with_stock_sampling(&cluster, Product::new("shoe", STOCK), LoadProfile::default())
+            .await;
+    load.wait_for_total_reserved_units(50).await;
     let leader = cluster.leader_of("shoe").await;
     let follower = cluster.other_nodes(leader)[0];
     cluster.kill(&[follower]);
     probe.assert_recovers(Instant::now()).await;
-    load.wait_for_total_grants(200).await;
+    load.wait_for_total_reserved_units(200).await;
     cluster.start_and_wait(&[follower]).await;
     load.stop_and_check(&cluster).await;
     let caught_up = replica_state(&cluster, leader, follower).await;
@@ -37,9 +39,9 @@ async fn follower_behind_purge_point_catches_up_from_snapshot() {
     // Buyers never pause and cancel most reservations, so the log grows fast while few reservations stay
     // open.
     let profile =
-        LoadProfile { buyers: 64, pause: Duration::ZERO, cancel_percent: 90, ..LoadProfile::default() };
-    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), profile).await;
-    load.wait_for_total_grants(50).await;
+        LoadProfile { buyer_count: 64, pause: Duration::ZERO, cancel_percent: 90, ..LoadProfile::default() };
+    let load = BuyerLoad::start_with_stock_sampling(&cluster, Product::new("shoe", STOCK), profile).await;
+    load.wait_for_total_reserved_units(50).await;
     let leader = cluster.leader_of("shoe").await;
     let follower = cluster.other_nodes(leader)[0];
     let stale_replica = replica_state(&cluster, leader, follower).await;
@@ -61,18 +63,18 @@ async fn follower_behind_purge_point_catches_up_from_snapshot() {
 async fn follower_killed_during_snapshot_transfer_recovers() {
     let mut cluster = Cluster::start_with_proxies(ClusterSettings::with_small_log()).await;
     let profile =
-        LoadProfile { buyers: 64, pause: Duration::ZERO, cancel_percent: 60, ..LoadProfile::default() };
+        LoadProfile { buyer_count: 64, pause: Duration::ZERO, cancel_percent: 60, ..LoadProfile::default() };
     let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), profile).await;
-    load.wait_for_total_grants(20).await;
+    load.wait_for_total_reserved_units(20).await;
     let leader = cluster.leader_of("shoe").await;
     let follower = cluster.other_nodes(leader)[0];
     let stale_replica = replica_state(&cluster, leader, follower).await;
     cluster.kill(&[follower]);
     let records = sell_until_purged(&mut cluster, load, leader, stale_replica).await;
 
-    let snapshots = cluster.data_dir(follower).join("snapshots");
+    let snapshot_dir = cluster.data_dir(follower).join("snapshots");
     let has_partial_snapshot = || {
-        let files = std::fs::read_dir(&snapshots).expect("a directory");
+        let files = std::fs::read_dir(&snapshot_dir).expect("a directory");
         files.flatten().any(|file| file.file_name().to_string_lossy().ends_with("unfinished"))
     };
     // The leader sends a snapshot chunk only after the previous chunk is acknowledged. Delaying the link

@@ -35,7 +35,7 @@ async fn node_fails_readiness_before_closing_and_logs_stop_last() {
     let transfer_count = |cluster: &mut Cluster| {
         cluster.node(2).count_in_log(TRANSFER_MESSAGE) + cluster.node(3).count_in_log(TRANSFER_MESSAGE)
     };
-    let before = transfer_count(&mut cluster);
+    let transfers_before = transfer_count(&mut cluster);
     cluster.node(1).signal(Signal::TERM);
     let ready_request = ApiRequest::get("/readyz");
     let is_unready =
@@ -47,7 +47,11 @@ async fn node_fails_readiness_before_closing_and_logs_stop_last() {
     assert_eq!(status.code(), Some(0), "graceful shutdown failed: {status}");
     let last_line = cluster.node(1).log_tail(1);
     assert!(last_line.contains("node has stopped"), "{last_line}");
-    assert_eq!(transfer_count(&mut cluster), before, "no leadership is transferred to a draining node");
+    assert_eq!(
+        transfer_count(&mut cluster),
+        transfers_before,
+        "no leadership is transferred to a draining node"
+    );
 }
 
 #[tokio::test]
@@ -66,9 +70,11 @@ async fn last_node_stops_without_waiting_for_transfer() {
 async fn graceful_leader_shutdown_loses_no_response() {
     let mut cluster = Cluster::start(ClusterSettings::default()).await;
     let mut probe = AvailabilityProbe::start(&cluster).await;
-    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", 400), LoadProfile::default()).await;
+    let load =
+        BuyerLoad::start_with_stock_sampling(&cluster, Product::new("shoe", 400), LoadProfile::default())
+            .await;
     for _ in 0..by_test_run_length(1, 3) {
-        load.wait_for_grants(60).await;
+        load.wait_for_reserved_units(60).await;
         let leader = cluster.leader_of(&load.current_product()).await;
         let signalled_at = Instant::now();
         let (status, _) = tokio::join!(cluster.stop(leader), probe.assert_recovers(signalled_at));

@@ -9,11 +9,12 @@ use std::time::Duration;
 
 use cluster::invariants::{clean_audit, wait_until_caught_up};
 use cluster::{
-    ApiResponse, Cluster, ClusterSettings, NODES, Product, ReserveAttempt, assert_no_violations, wait_until,
+    ApiResponse, Cluster, ClusterSettings, NODE_IDS, Product, ReservationRequest, assert_no_violations,
+    wait_until,
 };
 
 const STOCK: u64 = 200;
-const BUYERS: usize = 60;
+const BUYER_COUNT: usize = 60;
 
 #[tokio::test]
 async fn same_key_returns_same_result_across_nodes_and_failover() {
@@ -26,16 +27,17 @@ async fn same_key_returns_same_result_across_nodes_and_failover() {
     }
 
     let leader = cluster.leader_of("shoe").await;
-    let completed = Arc::new(AtomicUsize::new(0));
-    let sends = attempts.iter().map(|attempt| resend_across_kill(&cluster, attempt, Arc::clone(&completed)));
+    let completed_count = Arc::new(AtomicUsize::new(0));
+    let sends =
+        attempts.iter().map(|attempt| resend_across_kill(&cluster, attempt, Arc::clone(&completed_count)));
     cluster.timeline.record("resend each key while the leader is killed");
     let resends = tokio::spawn(futures_util::future::join_all(sends));
     wait_until("a third of the resends have completed", Duration::from_secs(10), || {
-        ready(completed.load(Relaxed) >= 3 * BUYERS)
+        ready(completed_count.load(Relaxed) >= 3 * BUYER_COUNT)
     })
     .await;
     cluster.kill(&[leader]);
-    assert!(completed.load(Relaxed) < 9 * BUYERS, "the kill came too late");
+    assert!(completed_count.load(Relaxed) < 9 * BUYER_COUNT, "the kill came too late");
     for (reservation, replay) in reservations.iter().zip(resends.await.expect("sending does not panic")) {
         assert_eq!(
             (replay.status, replay.str_field("id"), replay.is_replay),
@@ -44,7 +46,7 @@ async fn same_key_returns_same_result_across_nodes_and_failover() {
     }
     cluster.start_and_wait(&[leader]).await;
 
-    for (attempt, node) in attempts.iter().zip(NODES.into_iter().cycle()) {
+    for (attempt, node) in attempts.iter().zip(NODE_IDS.into_iter().cycle()) {
         let response = cluster.api.call(node, &attempt.request_with_quantity(2)).await;
         assert_eq!(
             (response.status, response.str_field("code")),
@@ -65,7 +67,7 @@ async fn key_first_sent_during_failover_takes_effect_once() {
         let api = cluster.api.clone();
         async move {
             let request = attempt.request();
-            let per_node = NODES.map(|node| api.send_with_retry(node, &request));
+            let per_node = NODE_IDS.map(|node| api.send_with_retry(node, &request));
             futures_util::future::join_all(per_node).await
         }
     });
@@ -76,38 +78,39 @@ async fn key_first_sent_during_failover_takes_effect_once() {
     })
     .await;
     cluster.kill(&[leader]);
-    let mut ambiguous = 0;
+    let mut ambiguous_count = 0;
     for results in sends.await.expect("sending does not panic") {
-        ambiguous += results.iter().filter(|result| result.is_ambiguous).count();
+        ambiguous_count += results.iter().filter(|result| result.is_ambiguous).count();
         let responses: Vec<ApiResponse> =
             results.into_iter().map(|result| result.response.expect("definite response")).collect();
         let ids: BTreeSet<&str> = responses.iter().map(|response| response.str_field("id")).collect();
         assert!(responses.iter().all(ApiResponse::is_success) && ids.len() == 1, "{responses:#?}");
     }
-    cluster.timeline.record(format!("{ambiguous} requests had an ambiguous send"));
+    cluster.timeline.record(format!("{ambiguous_count} requests had an ambiguous send"));
     cluster.start_and_wait(&[leader]).await;
     assert_one_hold_per_key(&cluster).await;
 }
 
 /// Starts a cluster with one product, and returns it with a reservation request for each buyer.
-async fn start_sale() -> (Cluster, Vec<ReserveAttempt>) {
+async fn start_sale() -> (Cluster, Vec<ReservationRequest>) {
     let cluster = Cluster::start(ClusterSettings::default()).await;
     cluster.api.put_product(&Product { max_per_buyer: 5, ..Product::new("shoe", STOCK) }).await;
-    let attempt = |number| ReserveAttempt::new("shoe", format!("buyer-{number}"), format!("key-{number}"));
-    (cluster, (0..BUYERS).map(attempt).collect())
+    let attempt_for_buyer =
+        |number| ReservationRequest::new("shoe", format!("buyer-{number}"), format!("key-{number}"));
+    (cluster, (0..BUYER_COUNT).map(attempt_for_buyer).collect())
 }
 
 async fn assert_one_hold_per_key(cluster: &Cluster) {
     wait_until_caught_up(cluster).await;
-    for node in NODES {
+    for node in NODE_IDS {
         let stock = cluster.api.stock(node, "shoe").await.expect("node responds");
-        assert_eq!(stock["held"], BUYERS as u64, "each key took effect once: {stock}");
+        assert_eq!(stock["held"], BUYER_COUNT as u64, "each key took effect once: {stock}");
     }
 }
 
-async fn send_to_all_nodes(cluster: &Cluster, attempt: &ReserveAttempt) -> Vec<ApiResponse> {
+async fn send_to_all_nodes(cluster: &Cluster, attempt: &ReservationRequest) -> Vec<ApiResponse> {
     let request = attempt.request();
-    futures_util::future::join_all(NODES.map(|node| cluster.api.call(node, &request))).await
+    futures_util::future::join_all(NODE_IDS.map(|node| cluster.api.call(node, &request))).await
 }
 
 /// Asserts that all responses grant the same reservation and all but one are replays. Returns the
@@ -118,24 +121,24 @@ fn assert_single_grant(responses: Vec<ApiResponse>) -> String {
         responses.iter().all(|response| response.status == 201 && response.str_field("id") == id),
         "{responses:#?}"
     );
-    let non_replays = responses.iter().filter(|response| !response.is_replay).count();
-    assert_eq!(non_replays, 1, "all but one response must be replays: {responses:#?}");
+    let non_replay_count = responses.iter().filter(|response| !response.is_replay).count();
+    assert_eq!(non_replay_count, 1, "all but one response must be replays: {responses:#?}");
     id
 }
 
 fn resend_across_kill(
     cluster: &Cluster,
-    attempt: &ReserveAttempt,
-    completed: Arc<AtomicUsize>,
+    attempt: &ReservationRequest,
+    completed_count: Arc<AtomicUsize>,
 ) -> impl Future<Output = ApiResponse> + use<> {
     let (api, request) = (cluster.api.clone(), attempt.request());
     async move {
         // Send enough times to cover the periods before, during and after the kill.
-        let mut last = None;
-        for node in NODES.into_iter().cycle().take(9) {
-            last = api.send_with_retry(node, &request).await.response;
-            completed.fetch_add(1, Relaxed);
+        let mut last_response = None;
+        for node in NODE_IDS.into_iter().cycle().take(9) {
+            last_response = api.send_with_retry(node, &request).await.response;
+            completed_count.fetch_add(1, Relaxed);
         }
-        last.expect("definite response")
+        last_response.expect("definite response")
     }
 }

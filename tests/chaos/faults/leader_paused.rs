@@ -25,16 +25,16 @@ async fn paused_leader_sells_nothing_twice() {
         replaces_sold_out_product: false,
         ..LoadProfile::default()
     };
-    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), profile).await;
+    let load = BuyerLoad::start_with_stock_sampling(&cluster, Product::new("shoe", STOCK), profile).await;
     for _ in 0..2 {
-        load.wait_for_grants(50).await;
-        pause_leader(&mut cluster, &mut probe).await;
-        if !is_full_test_run() && load.was_interrupted() {
+        load.wait_for_reserved_units(50).await;
+        pause_and_resume_leader(&mut cluster, &mut probe).await;
+        if !is_full_test_run() && load.had_unknown_outcome() {
             break;
         }
     }
     load.disable_pauses();
-    load.wait_for_total_grants(STOCK).await;
+    load.wait_for_total_reserved_units(STOCK).await;
     let records = load.stop_and_check(&cluster).await;
     assert!(count_ambiguous(&records) > 0, "no pause interrupted a request");
     assert_no_violations(&grant_order::violations(&records));
@@ -42,7 +42,7 @@ async fn paused_leader_sells_nothing_twice() {
 
 /// Pauses the leader until a new leader grants reservations, then resumes it. Asserts that the cluster
 /// becomes available within the probe's time limit, both after the pause and after the resume.
-async fn pause_leader(cluster: &mut Cluster, probe: &mut AvailabilityProbe) {
+async fn pause_and_resume_leader(cluster: &mut Cluster, probe: &mut AvailabilityProbe) {
     let leader = cluster.leader_of("shoe").await;
     let others = cluster.other_nodes(leader);
     let term = cluster.shard_state(leader, "shoe").await.term;

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant, SystemTime};
 
 use cluster::invariants::wait_until_caught_up;
 use cluster::{
-    AvailabilityProbe, BackgroundTask, Cluster, ClusterSettings, NODES, NodeClock, Product,
+    AvailabilityProbe, BackgroundTask, Cluster, ClusterSettings, NODE_IDS, NodeClock, Product,
     assert_no_violations, by_test_run_length, let_time_pass, wait_until,
 };
 
-use super::holds::{GrantedHold, assert_expire_on_time, poll_until_expired, reserve_for_buyers};
+use super::hold_helpers::{GrantedHold, assert_expire_on_time, poll_until_expired, reserve_for_buyers};
 
 /// The node with the skewed clock.
 const SKEWED_NODE: u64 = 2;
@@ -25,13 +25,13 @@ const LONG_HOLD_COUNT: u64 = 30;
 const KILL_LEAD_TIME: Duration = Duration::from_millis(400);
 const JUMP_INTERVAL: Duration = Duration::from_millis(15);
 /// Allowed difference between the timestamp in a reservation id (a UUIDv7) and the skewed clock's time.
-const ID_TOLERANCE_MS: u64 = 2_000;
+const ID_TIMESTAMP_TOLERANCE_MS: u64 = 2_000;
 /// Time allowed for the preferred leader to take over on a loaded machine.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
 
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
-const SHARDS: u16 = 3;
+const SHARD_COUNT: u16 = 3;
 
 /// Clock offsets in milliseconds. With more than one, the clock cycles through them.
 #[derive(Clone, Copy, Debug)]
@@ -61,18 +61,18 @@ async fn skewed_clock_does_not_affect_hold_expiry() {
     cluster.install_clocks();
     cluster.start_all().await;
     let mut probe = AvailabilityProbe::start(&cluster).await;
-    let long_lived = product_per_shard("kept", LONG_HOLD_COUNT, LONG_HOLD_DURATION);
-    create_and_reserve_products(&cluster, &long_lived, LONG_HOLD_DURATION, LONG_HOLD_COUNT).await;
-    let mut expired = Vec::new();
+    let long_hold_products = product_per_shard("kept", LONG_HOLD_COUNT, LONG_HOLD_DURATION);
+    create_and_reserve_products(&cluster, &long_hold_products, LONG_HOLD_DURATION, LONG_HOLD_COUNT).await;
+    let mut short_hold_products = Vec::new();
     for (number, (skew, victim)) in SCENARIOS.into_iter().enumerate() {
         let products =
             product_per_shard(&format!("scenario-{number}"), SHORT_HOLD_COUNT, short_hold_duration());
         run_scenario(&mut cluster, &mut probe, &products, skew, victim).await;
-        expired.extend(products);
+        short_hold_products.extend(products);
     }
     wait_until_caught_up(&cluster).await;
-    let mut violations = stock_violations(&cluster, &long_lived, (0, LONG_HOLD_COUNT)).await;
-    violations.extend(stock_violations(&cluster, &expired, (SHORT_HOLD_COUNT, 0)).await);
+    let mut violations = stock_violations(&cluster, &long_hold_products, (0, LONG_HOLD_COUNT)).await;
+    violations.extend(stock_violations(&cluster, &short_hold_products, (SHORT_HOLD_COUNT, 0)).await);
     assert_no_violations(&violations);
 }
 
@@ -122,24 +122,27 @@ async fn run_scenario(
     skew_task.stop().await;
 }
 
-fn product_per_shard(name: &str, stock: u64, hold: Duration) -> Vec<Product> {
-    (0..SHARDS).map(|shard| Product::on_shard(shard, name, stock).with_hold_seconds(hold.as_secs())).collect()
+fn product_per_shard(name: &str, stock: u64, hold_duration: Duration) -> Vec<Product> {
+    (0..SHARD_COUNT)
+        .map(|shard| Product::on_shard(shard, name, stock).with_hold_seconds(hold_duration.as_secs()))
+        .collect()
 }
 
 /// Creates `products` and reserves `count` units of each through the skewed node.
 async fn create_and_reserve_products(
     cluster: &Cluster,
     products: &[Product],
-    duration: Duration,
-    count: u64,
+    hold_duration: Duration,
+    hold_count: u64,
 ) -> Vec<GrantedHold> {
     let mut holds = Vec::new();
     for product in products {
         cluster.api.put_product(product).await;
         // Reserve two at a time, so that a jumping clock changes between requests.
-        for buyer in (0..count).step_by(2) {
+        for buyer in (0..hold_count).step_by(2) {
             holds.extend(
-                reserve_for_buyers(&cluster.api, SKEWED_NODE, &product.id, duration, buyer..buyer + 2).await,
+                reserve_for_buyers(&cluster.api, SKEWED_NODE, &product.id, hold_duration, buyer..buyer + 2)
+                    .await,
             );
         }
     }
@@ -155,7 +158,7 @@ fn assert_ids_show_skew(holds: &[GrantedHold], ClockOffsetsMs(skew_ms): ClockOff
         .as_millis();
     let now = i64::try_from(now).expect("timestamp fits in i64");
     let matches_offset =
-        |skew_ms: &i64, created_at: i64| created_at.abs_diff(now + skew_ms) < ID_TOLERANCE_MS;
+        |skew_ms: &i64, created_at: i64| created_at.abs_diff(now + skew_ms) < ID_TIMESTAMP_TOLERANCE_MS;
     let mut is_offset_observed = vec![false; skew_ms.len()];
     for hold in holds.iter().filter(|hold| hold.node == SKEWED_NODE) {
         let created_at = id_timestamp_ms(&hold.reservation);
@@ -182,7 +185,7 @@ fn id_timestamp_ms(id: &str) -> i64 {
 /// Reports products whose `(available, held)` counts differ from `expected` on any node.
 async fn stock_violations(cluster: &Cluster, products: &[Product], expected: (u64, u64)) -> Vec<String> {
     let mut violations = Vec::new();
-    for node in NODES {
+    for node in NODE_IDS {
         for product in products {
             let stock = cluster.api.stock(node, &product.id).await.expect("node responds");
             let units = (stock["available"].as_u64(), stock["held"].as_u64());

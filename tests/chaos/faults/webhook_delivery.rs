@@ -15,7 +15,7 @@ use cluster::{
 use engine::{EventId, ShardId};
 use serde_json::Value;
 
-const KILLS: usize = 3;
+const LEADER_KILL_COUNT: usize = 3;
 /// The endpoint fails one in this many deliveries.
 const DELIVERIES_PER_FAILURE: usize = 7;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -23,7 +23,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// State of the webhook endpoint, with the accepted events in arrival order.
 #[derive(Default)]
 struct EndpointState {
-    deliveries: usize,
+    delivery_count: usize,
     accepted_events: Vec<EventId>,
 }
 
@@ -32,8 +32,8 @@ async fn handle_delivery(
     Json(delivery): Json<Value>,
 ) -> StatusCode {
     let mut endpoint = endpoint.lock().expect("lock is not poisoned");
-    endpoint.deliveries += 1;
-    if endpoint.deliveries.is_multiple_of(DELIVERIES_PER_FAILURE) {
+    endpoint.delivery_count += 1;
+    if endpoint.delivery_count.is_multiple_of(DELIVERIES_PER_FAILURE) {
         return StatusCode::INTERNAL_SERVER_ERROR;
     }
     assert_eq!(delivery["missed"], 0);
@@ -78,11 +78,11 @@ async fn webhooks_deliver_every_event_in_order_across_failovers() {
     let mut cluster =
         Cluster::start(ClusterSettings { webhook_url: Some(url), ..ClusterSettings::default() }).await;
     let load = BuyerLoad::start(&cluster, Product::new("shoe", 100), LoadProfile::default()).await;
-    for _ in 0..KILLS {
-        load.wait_for_grants(100).await;
+    for _ in 0..LEADER_KILL_COUNT {
+        load.wait_for_reserved_units(100).await;
         let leader = cluster.leader_of("shoe").await;
         cluster.kill(&[leader]);
-        load.wait_for_grants(100).await;
+        load.wait_for_reserved_units(100).await;
         cluster.start_and_wait(&[leader]).await;
     }
     load.stop().await;
@@ -118,6 +118,6 @@ async fn webhooks_deliver_every_event_in_order_across_failovers() {
     cluster.timeline.record(format!(
         "{} events in {} deliveries, {duplicates} duplicates",
         accepted.len(),
-        endpoint.deliveries
+        endpoint.delivery_count
     ));
 }

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use cluster::invariants::{charged_once, check_settled_payments, unknown_outcomes};
 use cluster::{
-    AttemptRecord, CheckoutClient, Cluster, Customer, HoldState, NODES, Product, ProviderSimulator, TestCard,
-    TestRng,
+    AttemptRecord, CheckoutClient, Cluster, Customer, HoldState, NODE_IDS, Product, ProviderSimulator,
+    TestCard, TestRng,
 };
 use tokio::task::JoinHandle;
 
 /// Stock of the product that each round creates.
 const STOCK: u64 = 12;
-const CUSTOMERS: usize = 16;
-const CONCURRENCY: usize = 4;
+const CUSTOMERS_PER_ROUND: usize = 16;
+const CONCURRENT_CUSTOMERS: usize = 4;
 /// Time allowed for payment tasks to finish. It is long because their retry backoff grows to one minute.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -71,14 +71,14 @@ impl CardPayments {
         let product = Product::new(format!("card-{round}"), STOCK).with_provider_payment();
         cluster.api.put_product(&product).await;
         let mut rng = TestRng::new(cluster.seed, (1 << 40) + round);
-        let first_number = usize::try_from(round).expect("few rounds") * CUSTOMERS;
-        let customers = (first_number..first_number + CUSTOMERS).map(|number| {
+        let first_number = usize::try_from(round).expect("few rounds") * CUSTOMERS_PER_ROUND;
+        let customers = (first_number..first_number + CUSTOMERS_PER_ROUND).map(|number| {
             let customer = Customer::new(&product.id, number, rng.pick(&CARD_SEQUENCES));
             if rng.below(2) == 0 { customer.with_single_request() } else { customer }
         });
         let customers = customers.collect();
         self.products.push(product.id);
-        tokio::spawn(CheckoutClient::new(cluster).run_all(customers, CONCURRENCY))
+        tokio::spawn(CheckoutClient::new(cluster).run_all(customers, CONCURRENT_CUSTOMERS))
     }
 
     /// Waits for the round's customers and for their payments to settle, then checks for duplicate charges.
@@ -88,13 +88,13 @@ impl CardPayments {
         let mut violations = unknown_outcomes(&records);
         self.records.extend(records);
         self.provider.wait_until_settled().await;
-        cluster.api.wait_for_payment_tasks(&NODES, 0, SETTLE_TIMEOUT).await;
+        cluster.api.wait_for_payment_tasks(&NODE_IDS, 0, SETTLE_TIMEOUT).await;
         violations.extend(charged_once::violations(&self.provider.ledger()));
         self.provider.assert_no_violations(&violations);
     }
 
     /// Checks the provider's ledger against every node's orders, for all rounds.
-    pub(crate) async fn check(&self, cluster: &Cluster) {
+    pub(crate) async fn check_ledger_against_orders(&self, cluster: &Cluster) {
         let products: Vec<&str> = self.products.iter().map(String::as_str).collect();
         check_settled_payments(cluster, &self.provider, &products, &self.records).await;
         assert!(self.has_coverage(), "no payment succeeded, or no provider fault fired: {}", self.summary());

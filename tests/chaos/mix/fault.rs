@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster::{Cluster, LinkState, NODES, TestRng, let_time_pass};
+use cluster::{Cluster, LinkState, NODE_IDS, TestRng, let_time_pass};
 
 /// Upper bound of a fault's duration. Some faults end before an election and some long after.
 const FAULT_DURATION_MS_MAX: u64 = 2_500;
@@ -52,12 +52,12 @@ impl Nemesis<'_> {
     /// Injects a fault and then heals it. The leader is the most likely victim. Clock skew is not healed: it
     /// persists until the next clock fault.
     pub(crate) async fn inject(&mut self, fault: Fault, leader: u64) {
-        let victim = if self.rng.below(2) == 0 { leader } else { self.rng.pick(&NODES) };
+        let victim = if self.rng.below(2) == 0 { leader } else { self.rng.pick(&NODE_IDS) };
         let [one, other] = self.cluster.other_nodes(victim);
         match fault {
             Fault::KillOne => self.kill_and_restart(&[victim]).await,
             Fault::KillTwo => self.kill_and_restart(&[victim, one]).await,
-            Fault::KillAll => self.kill_and_restart(&NODES).await,
+            Fault::KillAll => self.kill_and_restart(&NODE_IDS).await,
             Fault::Pause => {
                 self.cluster.pause(victim);
                 self.wait_fault_duration().await;
@@ -110,7 +110,7 @@ impl Nemesis<'_> {
     /// The cluster tolerates only one wrong clock. Resetting one node's clock before skewing another would
     /// not be safe, because messages with the first node's wrong timestamps could still be in flight.
     fn skew_clock(&mut self) {
-        let node = NODES[usize::try_from(self.cluster.seed % 3).expect("below three")];
+        let node = NODE_IDS[usize::try_from(self.cluster.seed % 3).expect("below three")];
         let magnitude = self.rng.pick(&SKEWS_MS);
         let offset_ms = if self.rng.below(2) == 0 { magnitude } else { -magnitude };
         self.cluster.timeline.record(format!("the clock of {node} is {offset_ms} ms ahead"));

@@ -20,7 +20,7 @@ use cluster::{
 use fault::{FAULTS, Fault, Nemesis};
 
 /// Units per product.
-const STOCK: u64 = 60;
+const UNITS_PER_PRODUCT: u64 = 60;
 /// Number of faults between invariant checks.
 const FAULTS_PER_ROUND: usize = 5;
 /// Default duration of the run, which `FLASHSALE_MINUTES` overrides. Unless that variable is set or the full
@@ -34,23 +34,23 @@ const FAULT_DELAY_MS_MAX: u64 = 500;
 async fn invariants_hold_under_random_faults() {
     let minutes = env_number::<f64>("FLASHSALE_MINUTES");
     let is_short = minutes.is_none() && !is_full_test_run();
-    let mut mix = RandomFaultRun::start().await;
+    let mut fault_run = RandomFaultRun::start().await;
     let deadline = Instant::now() + Duration::from_secs_f64(60.0 * minutes.unwrap_or(DEFAULT_RUN_MINUTES));
-    while Instant::now() < deadline || mix.fault_counts.is_empty() {
-        mix.run_round().await;
-        mix.print_progress();
-        if is_short && count_ambiguous(&mix.records) > 0 && mix.payments.has_coverage() {
+    while Instant::now() < deadline || fault_run.fault_counts.is_empty() {
+        fault_run.run_round().await;
+        fault_run.print_progress();
+        if is_short && count_ambiguous(&fault_run.records) > 0 && fault_run.payments.has_coverage() {
             break;
         }
     }
-    if mix.rounds > 1 {
+    if fault_run.round_count > 1 {
         // Writes acknowledged in earlier rounds must have survived all later faults.
-        check_cluster_state(&mix.cluster, &mix.records).await;
+        check_cluster_state(&fault_run.cluster, &fault_run.records).await;
     }
-    check_idempotent_replays(&mix.cluster, &mix.records).await;
-    mix.payments.check(&mix.cluster).await;
-    mix.print_progress();
-    assert!(count_ambiguous(&mix.records) > 0, "no fault interrupted a request");
+    check_idempotent_replays(&fault_run.cluster, &fault_run.records).await;
+    fault_run.payments.check_ledger_against_orders(&fault_run.cluster).await;
+    fault_run.print_progress();
+    assert!(count_ambiguous(&fault_run.records) > 0, "no fault interrupted a request");
 }
 
 struct RandomFaultRun {
@@ -60,7 +60,7 @@ struct RandomFaultRun {
     payments: CardPayments,
     records: Vec<AttemptRecord>,
     fault_counts: BTreeMap<Fault, u64>,
-    rounds: u64,
+    round_count: u64,
 }
 
 impl RandomFaultRun {
@@ -80,21 +80,21 @@ impl RandomFaultRun {
             payments,
             records: Vec::new(),
             fault_counts: BTreeMap::new(),
-            rounds: 0,
+            round_count: 0,
         }
     }
 
     /// Injects faults under load, then checks the writes acknowledged in this round.
     async fn run_round(&mut self) {
-        let product = Product::new(format!("drop-{}", self.rounds), STOCK);
-        self.rounds += 1;
+        let product = Product::new(format!("drop-{}", self.round_count), UNITS_PER_PRODUCT);
+        self.round_count += 1;
         let timeout = Duration::from_millis(1_500);
         let pause = Duration::from_millis(10);
-        let profile = LoadProfile { buyers: 24, pause, timeout, ..LoadProfile::default() };
-        let load = BuyerLoad::start_sampled(&self.cluster, product, profile).await;
-        let pending_payments = self.payments.start_round(&self.cluster, self.rounds).await;
+        let profile = LoadProfile { buyer_count: 24, pause, timeout, ..LoadProfile::default() };
+        let load = BuyerLoad::start_with_stock_sampling(&self.cluster, product, profile).await;
+        let pending_payments = self.payments.start_round(&self.cluster, self.round_count).await;
         for _ in 0..FAULTS_PER_ROUND {
-            load.wait_for_grants(1).await;
+            load.wait_for_reserved_units(1).await;
             let_time_pass(Duration::from_millis(self.rng.below(FAULT_DELAY_MS_MAX))).await;
             let fault = self.rng.pick(&FAULTS);
             *self.fault_counts.entry(fault).or_default() += 1;
@@ -125,7 +125,7 @@ impl RandomFaultRun {
             "seed {}: {} rounds, {fault_total} faults {:?}; {} attempts in {sends} sends, {granted} granted, \
              {ambiguous} ambiguous; {}; 0 violations",
             self.cluster.seed,
-            self.rounds,
+            self.round_count,
             self.fault_counts,
             self.records.len(),
             self.payments.summary()

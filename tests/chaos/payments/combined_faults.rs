@@ -15,26 +15,26 @@ use std::time::{Duration, Instant};
 use cluster::invariants::{check_settled_payments, payment_deadlines, unknown_outcomes};
 use cluster::{
     AvailabilityProbe, CardPaymentFixture, Cluster, ClusterSettings, Customer, KillCycle, KillTarget,
-    MachineShare, NODES, PRODUCT, Product, ProviderSimulator, StockSampler, TestRng, assert_no_violations,
-    env_number, shard_of, wait_until, wait_until_empty,
+    MachineShare, NODE_IDS, PRODUCT_ID, Product, ProviderSimulator, StockSampler, TestRng,
+    assert_no_violations, env_number, shard_of, wait_until, wait_until_empty,
 };
 use futures_util::future::join_all;
 use tokio::sync::Semaphore;
 
+use super::buyer_session::{BuyerSession, SessionRunner};
 use super::buyers::{ProductIds, generate_customer};
 use super::coverage::{PAYMENTS_PER_KILL_CYCLE, ScenarioCoverage};
 use super::forged_webhooks::start_forging_webhooks;
 use super::provider_faults::ProviderFaults;
-use super::session::{BuyerSession, SessionRunner};
 use super::settlement::{FinalPaymentState, SettlementReader};
 
 /// Default number of payments, which `FLASHSALE_PAYMENTS` overrides.
 pub(super) const DEFAULT_PAYMENT_COUNT: usize = 150;
 /// Minimum number of payments in a long run.
 const LONG_RUN_PAYMENTS_MIN: usize = 500;
-const CONCURRENCY: usize = 32;
+const CONCURRENT_SESSIONS: usize = 32;
 /// Minimum number of payments in flight before nodes are killed.
-const IN_FLIGHT_MIN: u64 = 8;
+const PAYMENTS_IN_FLIGHT_MIN: u64 = 8;
 /// How long reservations of the short-hold product last. They reach their expiry time during payment.
 const SHORT_HOLD_SECONDS: u64 = 5;
 /// Time allowed for enough checkouts to complete before the next kill.
@@ -51,8 +51,8 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(300);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn payments_settle_under_combined_faults() {
-    let payments = env_number("FLASHSALE_PAYMENTS").unwrap_or(DEFAULT_PAYMENT_COUNT);
-    let is_long_run = payments >= LONG_RUN_PAYMENTS_MIN;
+    let payment_count = env_number("FLASHSALE_PAYMENTS").unwrap_or(DEFAULT_PAYMENT_COUNT);
+    let is_long_run = payment_count >= LONG_RUN_PAYMENTS_MIN;
     let script = |seed| ProviderFaults::new(seed, is_long_run).script();
     let settings = ClusterSettings {
         refund_recheck_interval: Some(REFUND_RECHECK_INTERVAL),
@@ -60,10 +60,10 @@ async fn payments_settle_under_combined_faults() {
         ..ClusterSettings::with_provider()
     };
     let CardPaymentFixture { mut cluster, provider, checkout, sampler } =
-        CardPaymentFixture::start_with(settings, payments as u64, script).await;
+        CardPaymentFixture::start_with(settings, payment_count as u64, script).await;
     let started_at = Instant::now();
     let (provider, provider_faults) = (Arc::new(provider), ProviderFaults::new(cluster.seed, is_long_run));
-    let (products, short_sampler) = create_short_hold_product(&cluster, payments).await;
+    let (products, short_sampler) = create_short_hold_product(&cluster, payment_count).await;
     let forger = start_forging_webhooks(&cluster, Arc::clone(&provider));
     let runner = SessionRunner {
         api: cluster.api.clone(),
@@ -72,11 +72,11 @@ async fn payments_settle_under_combined_faults() {
         seed: cluster.seed,
     };
     let customers =
-        (0..payments).map(|number| generate_customer(cluster.seed, number, &products, is_long_run));
+        (0..payment_count).map(|number| generate_customer(cluster.seed, number, &products, is_long_run));
     let customers: Vec<Customer> = customers.collect();
     let completed = Arc::new(AtomicU64::new(0));
     let buyers = tokio::spawn(run_sessions(runner.clone(), customers.clone(), Arc::clone(&completed)));
-    let kill_cycles = run_kill_cycles(&mut cluster, &runner, &products, payments, &completed).await;
+    let kill_cycles = run_kill_cycles(&mut cluster, &runner, &products, payment_count, &completed).await;
     let sessions = buyers.await.expect("buyer task does not panic");
     cluster.wait_until_ready().await;
     let forgery_results = forger.stop().await;
@@ -101,7 +101,7 @@ async fn payments_settle_under_combined_faults() {
     let violations = [
         payment_deadlines::violations(&final_state.timings),
         intent_count_violations(&provider, &provider_faults, &final_state),
-        provider_faults.unfired_faults(&provider),
+        provider_faults.unfired_fault_messages(&provider),
         coverage.missing_scenarios(is_long_run),
         forgery_results.violations,
     ];
@@ -119,25 +119,28 @@ async fn payments_settle_under_combined_faults() {
     );
 }
 
-/// Creates the short-hold product on a different shard from `PRODUCT`, and starts sampling its stock.
-async fn create_short_hold_product(cluster: &Cluster, payments: usize) -> (ProductIds, StockSampler) {
-    let other_shard = (shard_of(PRODUCT) + 1) % 3;
-    let short = Product::on_shard(other_shard, "dash", payments as u64)
+/// Creates the short-hold product on a different shard from `PRODUCT_ID`, and starts sampling its stock.
+async fn create_short_hold_product(cluster: &Cluster, payment_count: usize) -> (ProductIds, StockSampler) {
+    let short_hold_shard = (shard_of(PRODUCT_ID) + 1) % 3;
+    let short_hold_product = Product::on_shard(short_hold_shard, "dash", payment_count as u64)
         .with_hold_seconds(SHORT_HOLD_SECONDS)
         .with_provider_payment();
-    let products = ProductIds { long_hold: PRODUCT.to_owned(), short_hold: short.id.clone() };
-    cluster.api.put_product(&short).await;
-    (products, StockSampler::start(&cluster.api, short.stock, move || short.id.clone()))
+    let products = ProductIds { long_hold: PRODUCT_ID.to_owned(), short_hold: short_hold_product.id.clone() };
+    cluster.api.put_product(&short_hold_product).await;
+    (
+        products,
+        StockSampler::start(&cluster.api, short_hold_product.stock, move || short_hold_product.id.clone()),
+    )
 }
 
-/// Runs all customers' sessions, `CONCURRENCY` at a time. A customer who has abandoned a payment and only
+/// Runs all customers' sessions, `CONCURRENT_SESSIONS` at a time. A customer who has abandoned a payment and only
 /// polls for its result does not count towards that limit.
 async fn run_sessions(
     runner: SessionRunner,
     customers: Vec<Customer>,
     completed: Arc<AtomicU64>,
 ) -> Vec<BuyerSession> {
-    let semaphore = Arc::new(Semaphore::new(CONCURRENCY));
+    let semaphore = Arc::new(Semaphore::new(CONCURRENT_SESSIONS));
     let sessions = customers.into_iter().enumerate().map(|(number, customer)| {
         let (runner, semaphore, completed) = (runner.clone(), Arc::clone(&semaphore), Arc::clone(&completed));
         tokio::spawn(async move {
@@ -158,19 +161,19 @@ async fn run_kill_cycles(
     cluster: &mut Cluster,
     runner: &SessionRunner,
     products: &ProductIds,
-    payments: usize,
+    payment_count: usize,
     completed: &AtomicU64,
 ) -> Vec<KillCycle> {
     let mut probe = AvailabilityProbe::start(cluster).await;
     let mut rng = TestRng::new(cluster.seed, u64::MAX);
     let mut kill_cycles = Vec::new();
-    let count = (payments / PAYMENTS_PER_KILL_CYCLE).max(1);
+    let count = (payment_count / PAYMENTS_PER_KILL_CYCLE).max(1);
     for number in 1..=count {
-        let completed_min = (payments * number / (count + 2)) as u64;
+        let completed_min = (payment_count * number / (count + 2)) as u64;
         wait_until("enough checkouts are complete and others are in flight", PROGRESS_TIMEOUT, || {
             ready(
                 completed.load(Relaxed) >= completed_min
-                    && runner.checkout.payments_in_flight() >= IN_FLIGHT_MIN,
+                    && runner.checkout.payments_in_flight() >= PAYMENTS_IN_FLIGHT_MIN,
             )
         })
         .await;
@@ -203,11 +206,11 @@ async fn wait_until_settled(
 /// restocking, and no others.
 async fn check_alarms(cluster: &Cluster, final_state: &FinalPaymentState) {
     let mut violations = Vec::new();
-    for node in NODES {
+    for node in NODE_IDS {
         let expected = [
             ("unsettled", 0),
             ("compensating", 0),
-            ("capture_failed", final_state.failed_captures as u64),
+            ("capture_failed", final_state.failed_capture_count as u64),
             ("refund_returned", final_state.refunds_failed_after_restock as u64),
         ];
         for (kind, expected) in expected {
@@ -251,11 +254,11 @@ fn intent_count_violations(
 ) -> Vec<String> {
     let failed_creates = provider_faults.fire_counts(provider)[&("error_after", "create")];
     let intents = provider.ledger().len() as u64;
-    let is_within_bound = intents <= final_state.payment_attempts + failed_creates;
+    let is_within_bound = intents <= final_state.payment_attempt_count + failed_creates;
     let violation = (!is_within_bound).then(|| {
         format!(
             "single charge (I4): {intents} intents for {} payment attempts and {failed_creates} failed creates",
-            final_state.payment_attempts
+            final_state.payment_attempt_count
         )
     });
     violation.into_iter().collect()

@@ -2,8 +2,8 @@
 
 use cluster::{HoldState, KillCycle};
 
+use super::buyer_session::BuyerSession;
 use super::forged_webhooks::ForgeryResults;
-use super::session::BuyerSession;
 use super::settlement::FinalPaymentState;
 
 pub(crate) const PAYMENTS_PER_KILL_CYCLE: usize = 50;
@@ -25,12 +25,12 @@ pub(crate) struct ScenarioCoverage {
     expired_holds: usize,
     abandoned_payments: usize,
     /// Webhook events with an invalid or stale signature that were rejected.
-    forged_events_rejected: usize,
+    bad_signature_events_rejected: usize,
     /// Correctly signed webhook events with made-up content that were accepted.
-    false_events_accepted: usize,
+    fabricated_events_accepted: usize,
     kill_cycles: usize,
     leader_kills: usize,
-    kills: usize,
+    nodes_killed: usize,
 }
 
 impl ScenarioCoverage {
@@ -46,19 +46,19 @@ impl ScenarioCoverage {
         ScenarioCoverage {
             payments: sessions.len(),
             orders: final_state.records.iter().filter(|record| record.order().is_some()).count(),
-            late_orders: final_state.late_orders,
-            failed_captures: final_state.failed_captures,
+            late_orders: final_state.late_order_count,
+            failed_captures: final_state.failed_capture_count,
             refunds_requested: sessions.iter().filter(|session| session.refund.is_some()).count(),
             refunds_failed_after_restock: final_state.refunds_failed_after_restock,
             units_restocked: count_in_state(|hold_state| matches!(hold_state, HoldState::Reversed { .. })),
             still_held: count_in_state(|hold_state| *hold_state == HoldState::Held),
             expired_holds: count_in_state(|hold_state| *hold_state == HoldState::Expired),
             abandoned_payments: sessions.iter().filter(|session| session.abandoned_payment.is_some()).count(),
-            forged_events_rejected: forgery_results.rejected,
-            false_events_accepted: forgery_results.accepted,
+            bad_signature_events_rejected: forgery_results.rejected_count,
+            fabricated_events_accepted: forgery_results.accepted_count,
             kill_cycles: kill_cycles.len(),
             leader_kills: kill_cycles.iter().filter(|cycle| cycle.killed_leader).count(),
-            kills: kill_cycles.iter().map(|cycle| cycle.victims.len()).sum(),
+            nodes_killed: kill_cycles.iter().map(|cycle| cycle.victims.len()).sum(),
         }
     }
 
@@ -75,11 +75,11 @@ impl ScenarioCoverage {
             ("holds that outlasted their payment", self.still_held, one),
             ("expired holds", self.expired_holds, one),
             ("abandoned payments", self.abandoned_payments, if is_long_run { self.payments / 50 } else { 0 }),
-            ("forged events", self.forged_events_rejected, one),
-            ("false events", self.false_events_accepted, one),
+            ("forged events", self.bad_signature_events_rejected, one),
+            ("false events", self.fabricated_events_accepted, one),
             ("kill cycles", self.kill_cycles, self.payments / PAYMENTS_PER_KILL_CYCLE),
             ("leader kills", self.leader_kills, self.kill_cycles.div_ceil(2)),
-            ("kills", self.kills, self.kill_cycles),
+            ("kills", self.nodes_killed, self.kill_cycles),
         ];
         let missing = required.into_iter().filter(|(_, count, min)| count < min);
         missing.map(|(scenario, count, min)| format!("{count} {scenario}, expected at least {min}")).collect()

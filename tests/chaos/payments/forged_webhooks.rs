@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::{
-    BackgroundTask, Cluster, LedgerIntent, NODES, PROVIDER_WEBHOOK_PATH, ProviderSimulator, StopSignal,
+    BackgroundTask, Cluster, LedgerIntent, NODE_IDS, PROVIDER_WEBHOOK_PATH, ProviderSimulator, StopSignal,
     TestRng, http_client_builder,
 };
 use serde_json::json;
@@ -29,9 +29,9 @@ const STALE_SIGNATURE_AGE: Duration = Duration::from_secs(600);
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ForgeryResults {
     /// Number of invalid events that were correctly rejected.
-    pub(crate) rejected: usize,
+    pub(crate) rejected_count: usize,
     /// Number of correctly signed events with made-up content that were accepted.
-    pub(crate) accepted: usize,
+    pub(crate) accepted_count: usize,
     pub(crate) violations: Vec<String>,
 }
 
@@ -48,7 +48,7 @@ pub(crate) fn start_forging_webhooks(
     cluster: &Cluster,
     provider: Arc<ProviderSimulator>,
 ) -> BackgroundTask<ForgeryResults> {
-    let addresses = NODES.map(|node| cluster.ports.http(node));
+    let addresses = NODE_IDS.map(|node| cluster.ports.http(node));
     let rng = TestRng::new(cluster.seed, u64::MAX - 2);
     BackgroundTask::spawn(|stop| send_forged_events(addresses, provider, rng, stop))
 }
@@ -85,8 +85,8 @@ async fn send_forged_events(
             // These statuses mean that there is no leader or that the outcome is unknown. They are not
             // violations, because the real provider would retry.
             (_, 503 | 504) => {}
-            (Forgery::FalseContent, 200) => results.accepted += 1,
-            (Forgery::WrongSecret | Forgery::Stale, 400) => results.rejected += 1,
+            (Forgery::FalseContent, 200) => results.accepted_count += 1,
+            (Forgery::WrongSecret | Forgery::Stale, 400) => results.rejected_count += 1,
             (_, status) => {
                 results.violations.push(format!("unexpected status {status} for {forgery:?} event: {event}"))
             }

@@ -145,7 +145,7 @@ impl ProviderFaults {
     }
 
     /// Returns a message for each fault that should have fired at least once but did not.
-    pub(crate) fn unfired_faults(&self, provider: &ProviderSimulator) -> Vec<String> {
+    pub(crate) fn unfired_fault_messages(&self, provider: &ProviderSimulator) -> Vec<String> {
         let fire_counts = self.fire_counts(provider);
         let request_faults =
             REQUEST_FAULTS.iter().flat_map(|(kind, _, _)| WRITE_STEPS.map(|step| (*kind, step)));

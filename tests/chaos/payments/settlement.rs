@@ -6,12 +6,13 @@ use std::time::{Duration, SystemTime};
 use cluster::invariants::order_charges;
 use cluster::invariants::payment_deadlines::PaymentTiming;
 use cluster::{
-    Api, ApiRequest, AttemptRecord, HoldState, NODES, Order, ProviderSimulator, list_orders, timestamp_field,
+    Api, ApiRequest, AttemptRecord, HoldState, NODE_IDS, Order, ProviderSimulator, list_orders,
+    timestamp_field,
 };
 use serde_json::Value;
 
+use super::buyer_session::{BuyerSession, payment_deadlines};
 use super::buyers::ProductIds;
-use super::session::{BuyerSession, payment_deadlines};
 
 /// Reads payment state from the cluster and the provider.
 pub(crate) struct SettlementReader<'a> {
@@ -27,13 +28,13 @@ pub(crate) struct FinalPaymentState {
     pub(crate) records: Vec<AttemptRecord>,
     pub(crate) timings: Vec<PaymentTiming>,
     /// Total payment attempts across all reservations.
-    pub(crate) payment_attempts: u64,
+    pub(crate) payment_attempt_count: u64,
     /// Number of orders cancelled because the capture failed.
-    pub(crate) failed_captures: usize,
+    pub(crate) failed_capture_count: usize,
     /// Number of orders whose units were restocked by a refund that later failed.
     pub(crate) refunds_failed_after_restock: usize,
     /// Number of orders authorized after the hold's expiry time.
-    pub(crate) late_orders: usize,
+    pub(crate) late_order_count: usize,
     pub(crate) violations: Vec<String>,
 }
 
@@ -54,15 +55,16 @@ impl SettlementReader<'_> {
         if !soon.is_empty() {
             pending.push(format!("refunds will change status at {soon:?}"));
         }
-        let tasks = self.api.payment_task_count(&NODES).await;
-        if tasks != Some(long_running) {
-            pending
-                .push(format!("{tasks:?} tasks remain, expected {long_running} for refunds that take days"));
+        let task_count = self.api.payment_task_count(&NODE_IDS).await;
+        if task_count != Some(long_running) {
+            pending.push(format!(
+                "{task_count:?} tasks remain, expected {long_running} for refunds that take days"
+            ));
         }
         if !pending.is_empty() {
             return pending;
         }
-        for node in NODES {
+        for node in NODE_IDS {
             match self.orders(node).await {
                 Some(orders) => pending.extend(order_charges::violations(&ledger, &orders)),
                 None => pending.push(format!("node {node} does not list its orders")),
@@ -79,14 +81,14 @@ impl SettlementReader<'_> {
 
     /// Collects the final state of all payments. Call this once nothing is unsettled.
     pub(crate) async fn final_state(&self, sessions: &[BuyerSession]) -> FinalPaymentState {
-        let orders = self.orders(NODES[0]).await.expect("node lists its orders");
+        let orders = self.orders(NODE_IDS[0]).await.expect("node lists its orders");
         let orders: HashMap<&str, &Order> = orders.iter().map(|order| (order.id.as_str(), order)).collect();
         let mut intent_created_at: HashMap<String, SystemTime> = HashMap::new();
         for intent in self.provider.ledger() {
             let latest = intent_created_at.entry(intent.reservation).or_insert(intent.created_at);
             *latest = intent.created_at.max(*latest);
         }
-        let failed_refund_reservations = self.reservations_with_returned_refund().await;
+        let failed_refund_reservations = self.reservations_with_failed_refund().await;
         let mut state = FinalPaymentState {
             refunds_failed_after_restock: failed_refund_reservations.len(),
             ..FinalPaymentState::default()
@@ -107,10 +109,11 @@ impl SettlementReader<'_> {
             let mut record = session.record.clone();
             if let Some(reservation) = session.record.reservation() {
                 let path = format!("/v1/reservations/{reservation}");
-                let reservation_json = self.read(path, Some(&record.buyer)).await;
-                state.payment_attempts += reservation_json["payment"]["try"].as_u64().unwrap_or(0);
+                let reservation_json = self.get_json(path, Some(&record.buyer)).await;
+                state.payment_attempt_count += reservation_json["payment"]["try"].as_u64().unwrap_or(0);
                 let order = record.order().and_then(|order| orders.get(order)).copied();
-                state.failed_captures += usize::from(order.is_some_and(|order| order.status == "cancelled"));
+                state.failed_capture_count +=
+                    usize::from(order.is_some_and(|order| order.status == "cancelled"));
                 match self
                     .final_hold_state(session, order, &reservation_json, &failed_refund_reservations)
                     .await
@@ -132,13 +135,13 @@ impl SettlementReader<'_> {
         state
     }
 
-    async fn read(&self, path: String, buyer: Option<&str>) -> Value {
+    async fn get_json(&self, path: String, buyer: Option<&str>) -> Value {
         let request = ApiRequest::get(path);
         let request = match buyer {
             Some(buyer) => request.buyer(buyer),
             None => request.with_admin_token(),
         };
-        self.api.call(NODES[0], &request).await.body
+        self.api.call(NODE_IDS[0], &request).await.body
     }
 
     /// Returns the reservation's final state, or `None` if that state contradicts what the buyer observed.
@@ -153,9 +156,9 @@ impl SettlementReader<'_> {
             .is_some_and(|expires_at| SystemTime::now() > expires_at);
         match (&session.record.hold_state, reservation_json["status"].as_str()?) {
             (HoldState::Paid { order: id }, "paid") => {
-                let is_returned = failed_refund_reservations.contains(&order?.reservation);
+                let has_failed_refund = failed_refund_reservations.contains(&order?.reservation);
                 let is_reversed =
-                    order?.status == "cancelled" || is_returned || self.is_restocked(session).await;
+                    order?.status == "cancelled" || has_failed_refund || self.is_restocked(session).await;
                 let order = id.clone();
                 Some(if is_reversed { HoldState::Reversed { order } } else { HoldState::Paid { order } })
             }
@@ -171,8 +174,8 @@ impl SettlementReader<'_> {
     }
 
     /// Returns the ids of reservations whose units were restocked by a refund that later failed.
-    async fn reservations_with_returned_refund(&self) -> HashSet<String> {
-        let audit = self.api.audit(NODES[0]).await.expect("node responds");
+    async fn reservations_with_failed_refund(&self) -> HashSet<String> {
+        let audit = self.api.audit(NODE_IDS[0]).await.expect("node responds");
         let alarms = audit["payments"]["open_alarms"].as_array().cloned().unwrap_or_default();
         let returned = alarms.iter().filter(|alarm| alarm["alarm"] == "refund_returned");
         returned.filter_map(|alarm| Some(alarm["reservation_id"].as_str()?.to_owned())).collect()
@@ -183,7 +186,7 @@ impl SettlementReader<'_> {
         let Some(requested) = session.refund.as_ref().filter(|requested| requested.restock) else {
             return false;
         };
-        self.read(format!("/v1/refunds/{}", requested.id), None).await["status"] == "succeeded"
+        self.get_json(format!("/v1/refunds/{}", requested.id), None).await["status"] == "succeeded"
     }
 }
 
@@ -205,7 +208,7 @@ impl FinalPaymentState {
             timestamp_field(reservation_json, "expires_at")
                 .is_some_and(|expires_at| order.created_at > expires_at)
         };
-        self.late_orders += usize::from(order.is_some_and(is_late));
+        self.late_order_count += usize::from(order.is_some_and(is_late));
         self.timings.push(PaymentTiming {
             reservation: session.record.reservation().unwrap_or_default().to_owned(),
             pay_by,

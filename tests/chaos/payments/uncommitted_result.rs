@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use cluster::invariants::check_payments;
 use cluster::{
-    AttemptRecord, CardPaymentFixture, Cluster, Customer, HoldState, LedgerIntent, NODES, PRODUCT,
+    AttemptRecord, CardPaymentFixture, Cluster, Customer, HoldState, LedgerIntent, NODE_IDS, PRODUCT_ID,
     ProviderApi, TestCard, wait_until, wait_until_some,
 };
 use serde_json::json;
@@ -44,7 +44,7 @@ const SCENARIOS: [StepScenario; 6] = [
         step: "capture",
         provider_call: "capture_intent",
         card: TestCard::GOOD,
-        is_done: |intent| intent.captured > 0,
+        is_done: |intent| intent.captured_amount > 0,
     },
     StepScenario {
         step: "cancel",
@@ -56,14 +56,14 @@ const SCENARIOS: [StepScenario; 6] = [
         step: "refund",
         provider_call: "create_refund",
         card: TestCard::GOOD,
-        is_done: |intent| intent.refunded > 0,
+        is_done: |intent| intent.refunded_amount > 0,
     },
     StepScenario {
         step: COMPENSATE_STEP,
         // Before the node refunds the whole payment, it lists the existing refunds.
         provider_call: "list_refunds",
         card: TestCard::INSUFFICIENT_FUNDS,
-        is_done: |intent| intent.refunded > 0,
+        is_done: |intent| intent.refunded_amount > 0,
     },
 ];
 /// Name of the step in which the node refunds an unexpected capture. The test causes it by capturing the
@@ -96,7 +96,7 @@ async fn run_all_scenarios(fault: LeaderFault) {
     }
     let CardPaymentFixture { cluster, provider, sampler, .. } = sale;
     sampler.stop_and_check().await;
-    check_payments(&cluster, &provider, PRODUCT, &records).await;
+    check_payments(&cluster, &provider, PRODUCT_ID, &records).await;
     let mut ledger = provider.ledger();
     ledger.sort_by_key(|intent| intent.number);
     let actual: Vec<_> =
@@ -116,14 +116,14 @@ async fn run_all_scenarios(fault: LeaderFault) {
 /// Returns a script for the provider simulator that delays the response to each scenario's step. The script
 /// also drops all webhooks, which would otherwise tell the cluster the step's result.
 fn fault_script() -> String {
-    let delayed_responses = (1..).zip(&SCENARIOS).map(|(order, StepScenario { step, .. })| {
+    let delayed_responses = (1..).zip(&SCENARIOS).map(|(intent_number, StepScenario { step, .. })| {
         let ms = RESPONSE_DELAY.as_millis();
         let step = if *step == COMPENSATE_STEP { "refund" } else { step };
-        format!("[[fault]]\nkind = \"delay_after\"\nstep = \"{step}\"\norder = {order}\ntimes = 1\nmilliseconds = {ms}\n")
+        format!("[[fault]]\nkind = \"delay_after\"\nstep = \"{step}\"\norder = {intent_number}\ntimes = 1\nmilliseconds = {ms}\n")
     });
-    let (manual_capture_order, ms) = (SCENARIOS.len(), CANCEL_DELAY.as_millis());
+    let (manual_capture_intent_number, ms) = (SCENARIOS.len(), CANCEL_DELAY.as_millis());
     let delayed_cancel = format!(
-        "[[fault]]\nkind = \"delay_before\"\nstep = \"cancel\"\norder = {manual_capture_order}\ntimes = 1\nmilliseconds = {ms}\n"
+        "[[fault]]\nkind = \"delay_before\"\nstep = \"cancel\"\norder = {manual_capture_intent_number}\ntimes = 1\nmilliseconds = {ms}\n"
     );
     delayed_responses.chain([delayed_cancel, "[[fault]]\nkind = \"webhook_drop\"\n".to_owned()]).collect()
 }
@@ -138,7 +138,7 @@ async fn run_scenario(
 ) -> AttemptRecord {
     let CardPaymentFixture { cluster, provider, checkout, .. } = sale;
     let customer = Customer::new(
-        PRODUCT,
+        PRODUCT_ID,
         usize::try_from(number).expect("scenario number fits in usize"),
         &[scenario.card],
     );
@@ -181,8 +181,9 @@ async fn run_scenario(
     })
     .await;
     // Look up the leader only now, because leadership is rebalanced during the first seconds.
-    let leader = cluster.leader_of(PRODUCT).await;
-    let calls_before = call_count(cluster, leader, scenario).await.expect("the other nodes are running");
+    let leader = cluster.leader_of(PRODUCT_ID).await;
+    let calls_before =
+        provider_call_count(cluster, leader, scenario).await.expect("the other nodes are running");
     match fault {
         LeaderFault::Killed => cluster.kill(&[leader]),
         LeaderFault::Paused => cluster.pause(leader),
@@ -200,7 +201,7 @@ async fn run_scenario(
     let record = customer_task.await.expect("buyer task does not panic");
     cluster.timeline.record(format!("{}: {record:?}", scenario.step));
     cluster.wait_until_ready().await;
-    cluster.api.wait_for_payment_tasks(&NODES, 0, SETTLE_TIMEOUT).await;
+    cluster.api.wait_for_payment_tasks(&NODE_IDS, 0, SETTLE_TIMEOUT).await;
     assert_eq!(
         provider.ledger().len() as u64,
         number,
@@ -213,14 +214,14 @@ async fn run_scenario(
 /// Waits until another leader has repeated the call and no payment tasks remain.
 async fn wait_for_takeover(cluster: &Cluster, old_leader: u64, scenario: &StepScenario, calls_before: u64) {
     wait_until(&format!("another leader repeats the {}", scenario.step), WAIT_TIMEOUT, || async move {
-        call_count(cluster, old_leader, scenario).await.is_some_and(|calls| calls > calls_before)
+        provider_call_count(cluster, old_leader, scenario).await.is_some_and(|calls| calls > calls_before)
     })
     .await;
     cluster.api.wait_for_payment_tasks(&cluster.other_nodes(old_leader), 0, SETTLE_TIMEOUT).await;
 }
 
 /// Returns how many of the scenario's provider calls have completed on nodes other than `old_leader`.
-async fn call_count(cluster: &Cluster, old_leader: u64, scenario: &StepScenario) -> Option<u64> {
+async fn provider_call_count(cluster: &Cluster, old_leader: u64, scenario: &StepScenario) -> Option<u64> {
     let mut calls = 0;
     for node in cluster.other_nodes(old_leader) {
         calls +=

@@ -67,7 +67,7 @@ async fn update_keeps_other_fields_and_put_reports_what_it_resets() {
 }
 
 #[tokio::test]
-async fn a_shown_product_can_be_edited_and_put() {
+async fn put_accepts_edited_output_of_show() {
     let fixture = CliFixture::start(1).await;
     fixture.run_json(&format!("product put bell {PRODUCT_FLAGS} --sku B --paused"));
     let show = || fixture.run_json("product show bell").to_string();
@@ -92,7 +92,7 @@ async fn a_shown_product_can_be_edited_and_put() {
 }
 
 #[tokio::test]
-async fn groups_change_together_and_preconditions_are_enforced() {
+async fn group_flag_changes_all_its_products_and_preconditions_are_enforced() {
     let fixture = CliFixture::start(1).await;
     let ids = ["bell.s", "bell.m", "bells"];
     for id in ids {
@@ -128,7 +128,7 @@ async fn groups_change_together_and_preconditions_are_enforced() {
 }
 
 #[tokio::test]
-async fn a_shown_product_cannot_undo_an_edit_or_overwrite_another_product() {
+async fn put_rejects_file_that_is_outdated_or_for_another_product() {
     let fixture = CliFixture::start(1).await;
     let shown = fixture.run_json(&format!("product put bell {PRODUCT_FLAGS} --sku B")).to_string();
     fixture.run_json(&format!("product put horn {PRODUCT_FLAGS} --sku H"));

@@ -32,7 +32,7 @@ async fn an_import_validates_first_and_can_be_repeated() {
     assert_eq!(fixture.run_json("product show winter-tent")["status"], "paused");
     assert_eq!(fixture.run_json(&import)["unchanged"], 7);
 
-    let state = || {
+    let price_stock_and_status = || {
         let product = fixture.run_json("product show trail-runner.42");
         json!([product["price"]["amount"], product["current_stock"]["total"], product["status"]])
     };
@@ -40,23 +40,25 @@ async fn an_import_validates_first_and_can_be_repeated() {
         format!("product import {}", fixture.write_file("sku;price;stock\nTrail Runner - 42;99,50;3\n"));
     fixture.run_expecting(&format!("{import_sheet} --dry-run"), 0, "price: 129.00 EUR -> 99.50 EUR");
     fixture.run_expecting(&import_sheet, 0, "existing stock is left unchanged");
-    assert_eq!(state(), json!([9950, 20, "scheduled"]));
+    assert_eq!(price_stock_and_status(), json!([9950, 20, "scheduled"]));
     fixture.run_expecting(&format!("{import_sheet} --stock-is on-hand"), 0, "1 updated");
-    assert_eq!(state(), json!([9950, 3, "scheduled"]));
+    assert_eq!(price_stock_and_status(), json!([9950, 3, "scheduled"]));
     fixture.run_expecting(&format!("{import} --stock-is total"), 0, "1 updated");
-    assert_eq!(state(), json!([12900, 20, "scheduled"]));
+    assert_eq!(price_stock_and_status(), json!([12900, 20, "scheduled"]));
 
-    let shown = fixture.write_file(fixture.run_json("product show trail-runner.42").to_string());
-    fixture.run_expecting(&format!("product import {shown}"), 0, "1 unchanged");
-    let longest = fixture.write_file(format!("sku,description\nTENT/2P,{}\n", "語".repeat(20_000)));
-    fixture.run_expecting(&format!("product import {longest}"), 0, "1 updated");
+    let exported_product_file =
+        fixture.write_file(fixture.run_json("product show trail-runner.42").to_string());
+    fixture.run_expecting(&format!("product import {exported_product_file}"), 0, "1 unchanged");
+    let longest_description_file =
+        fixture.write_file(format!("sku,description\nTENT/2P,{}\n", "語".repeat(20_000)));
+    fixture.run_expecting(&format!("product import {longest_description_file}"), 0, "1 updated");
 }
 
 /// Starts a proxy for node 1 and returns the proxy's URL. For each write request, `fault` receives the path
 /// and the number of times that the request has been sent. If `fault` returns a status, the proxy responds
 /// with it and does not forward the request. With 504, it still forwards, to imitate a lost response.
 async fn start_faulty_proxy(fixture: &CliFixture, fault: fn(&str, u32) -> Option<StatusCode>) -> String {
-    let node = fixture.cluster.nodes[0].http;
+    let node = fixture.cluster.nodes[0].http_address;
     let client = http_client_builder().build().expect("a client");
     let send_counts = Arc::new(Mutex::new(HashMap::new()));
     let forward = move |request: Parts, body: Bytes| async move {
@@ -81,7 +83,7 @@ async fn start_faulty_proxy(fixture: &CliFixture, fault: fn(&str, u32) -> Option
 #[tokio::test(flavor = "multi_thread")]
 async fn rate_limits_and_lost_responses_are_retried() {
     let mut fixture = CliFixture::start(1).await;
-    fixture.urls = start_faulty_proxy(&fixture, |_, send_count| match send_count {
+    fixture.node_urls = start_faulty_proxy(&fixture, |_, send_count| match send_count {
         1 => Some(StatusCode::TOO_MANY_REQUESTS),
         2 => Some(StatusCode::GATEWAY_TIMEOUT),
         _ => None,
@@ -103,7 +105,7 @@ async fn rate_limits_and_lost_responses_are_retried() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_second_run_finishes_an_interrupted_import() {
     let mut fixture = CliFixture::start(1).await;
-    fixture.urls = start_faulty_proxy(&fixture, |path, send_count| {
+    fixture.node_urls = start_faulty_proxy(&fixture, |path, send_count| {
         (path.ends_with(".42") && send_count == 1).then_some(StatusCode::INTERNAL_SERVER_ERROR)
     })
     .await;

@@ -17,18 +17,18 @@ const IMPORT_COMMAND: &str = "product import examples/shopify-products.csv --cur
 /// A cluster without a payment provider, and the CLI pointed at it.
 pub(crate) struct CliFixture {
     pub(crate) cluster: Cluster,
-    urls: String,
+    node_urls: String,
 }
 
 impl CliFixture {
-    async fn start(nodes: u64) -> CliFixture {
-        CliFixture::start_with(ClusterSettings { nodes, ..ClusterSettings::light_load() }).await
+    async fn start(storage_node_count: u64) -> CliFixture {
+        CliFixture::start_with(ClusterSettings { storage_node_count, ..ClusterSettings::light_load() }).await
     }
 
     pub(crate) async fn start_with(settings: ClusterSettings) -> CliFixture {
         let cluster = Cluster::start(settings).await;
-        let urls = cluster.nodes.iter().map(|node| format!("http://{} ", node.http)).collect();
-        CliFixture { cluster, urls }
+        let node_urls = cluster.nodes.iter().map(|node| format!("http://{} ", node.http_address)).collect();
+        CliFixture { cluster, node_urls }
     }
 
     /// Runs `flashsale` with the arguments in `line`. Text in single quotes is one argument.
@@ -37,7 +37,7 @@ impl CliFixture {
         let args: Vec<_> = parts
             .flat_map(|(n, part)| if n % 2 == 1 { vec![part] } else { part.split_whitespace().collect() })
             .collect();
-        run_flashsale(&args, &[("FLASHSALE_URL", &self.urls), ("FLASHSALE_TOKEN", ADMIN_TOKEN)])
+        run_flashsale(&args, &[("FLASHSALE_URL", &self.node_urls), ("FLASHSALE_TOKEN", ADMIN_TOKEN)])
     }
 
     /// Runs a command, and asserts its exit status and that stdout or stderr contains `expected`.

@@ -9,7 +9,7 @@ use crate::catalog::{CliFixture, IMPORT_COMMAND};
 const SHOPIFY_CSV: &str = include_str!("../../../examples/shopify-products.csv");
 
 async fn preview(fixture: &CliFixture, query: &str, file: impl Into<reqwest::Body>) -> (u16, Value) {
-    let url = format!("http://{}/v1/product-imports/preview?{query}", fixture.cluster.nodes[0].http);
+    let url = format!("http://{}/v1/product-imports/preview?{query}", fixture.cluster.nodes[0].http_address);
     let request = http_client_builder().build().expect("a client").post(url).bearer_auth(ADMIN_TOKEN);
     let response = request.body(file).send().await.expect("a response");
     (response.status().as_u16(), response.json().await.expect("a JSON body"))

@@ -42,8 +42,8 @@ async fn buy(api: &Api, node: u64, buyer: &str, (size, _, price): (u32, usize, u
     .await
 }
 
-async fn sell_out(nodes: u64) {
-    let mut fixture = CliFixture::start(nodes).await;
+async fn sell_out(node_count: u64) {
+    let mut fixture = CliFixture::start(node_count).await;
     let api = &fixture.cluster.api.clone();
     let import = format!(
         "{IMPORT_COMMAND} --payment external --skip-invalid --opens-at '2130-01-01 10:00' --timezone Europe/Berlin"
@@ -61,7 +61,7 @@ async fn sell_out(nodes: u64) {
     let mut purchases = stream::iter((0..90).zip(VARIANTS.into_iter().cycle()))
         .map(|(n, variant)| async move {
             let buyer = format!("buyer-{n}");
-            (buy(api, 1 + n / 3 % nodes, &buyer, variant).await, buyer, variant.0)
+            (buy(api, 1 + n / 3 % node_count, &buyer, variant).await, buyer, variant.0)
         })
         .buffer_unordered(12);
     let mut acknowledged = BTreeMap::new();
@@ -71,7 +71,7 @@ async fn sell_out(nodes: u64) {
             continue;
         }
         acknowledged.insert(buyer, format!("Trail Runner - {size}"));
-        if nodes > 1 && acknowledged.len() == 10 {
+        if node_count > 1 && acknowledged.len() == 10 {
             let leader = fixture.cluster.leader_of("trail-runner.41").await;
             fixture.cluster.kill(&[leader]);
         }

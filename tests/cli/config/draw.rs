@@ -19,7 +19,7 @@ fn invalid_beacon_settings_are_rejected() {
 }
 
 #[test]
-fn public_relays_are_the_default_only_for_quicknet() {
+fn beacon_urls_have_a_default_only_for_the_default_beacon() {
     let urls = |env: &[(&str, &str)]| {
         find_setting(&config_report(VALID_CONFIG, env), "draw.beacon_urls")["value"].clone()
     };

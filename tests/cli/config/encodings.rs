@@ -33,7 +33,7 @@ fn all_files_accept_windows_encodings() {
 }
 
 #[test]
-fn variables_may_hold_the_contents_of_a_windows_file() {
+fn environment_variables_accept_windows_encodings() {
     let file = write_config_file(&config_replacing("\"open\"", "\"open\"\ntokens.admin = [\"env:TOKEN\"]"));
     for mut bytes in windows_encodings("short\n") {
         // Imitates `$(cat FILE)`, which drops NUL bytes and the trailing newline.
@@ -61,8 +61,9 @@ fn base_urls_may_end_with_a_slash() {
 }
 
 #[tokio::test]
-async fn accepts_pasted_origin_token_with_bom_and_resaved_manifest() {
-    let mut cluster = Cluster::prepare(ClusterSettings { nodes: 1, ..ClusterSettings::default() });
+async fn pasted_cors_origin_and_token_and_reencoded_backup_manifest_are_accepted() {
+    let mut cluster =
+        Cluster::prepare(ClusterSettings { storage_node_count: 1, ..ClusterSettings::default() });
     cluster
         .node(1)
         .add_env(vec![("FLASHSALE__CORS__ORIGINS".to_owned(), "https://Shop.example/".to_owned())]);
@@ -91,7 +92,7 @@ async fn accepts_pasted_origin_token_with_bom_and_resaved_manifest() {
 }
 
 #[test]
-fn pasted_lookalike_characters_are_named() {
+fn config_error_names_pasted_lookalike_characters() {
     assert_usage_error(
         &run_config_check(&config_replacing("name = ", "name =\u{a0}"), &[]),
         &["cluster.toml:2", "non-breaking space"],

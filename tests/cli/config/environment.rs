@@ -11,19 +11,19 @@ fn environment_overrides_file() {
         ("TOKEN", "the-first-token-of-all"),
     ];
     let report = config_report(VALID_CONFIG, &env);
-    let line = |key| find_setting(&report, key);
+    let setting = |key| find_setting(&report, key);
     assert_eq!((&report["ok"], &report["warnings"]), (&true.into(), &json!([])));
-    assert_eq!(line("cluster.shards")["value"], 5);
-    assert_eq!(line("cluster.insecure")["value"], false);
-    assert_eq!(line("cluster.heartbeat")["value"], "100ms");
-    assert_eq!(line("node.1.admin.listen")["value"], Value::Null);
-    assert_eq!(line("auth.tokens.viewer")["value"], json!([]));
-    assert_eq!(line("cluster.shards")["from"], "FLASHSALE__CLUSTER__SHARDS");
-    assert_eq!(line("cluster.shards")["scope"], "cluster");
-    assert_eq!(line("node.1.http.advertise")["value"], "127.0.0.1:8090");
-    assert_eq!(line("node.1.http.advertise")["from"], "default");
-    assert_eq!(line("node.1.http.advertise")["scope"], "node");
-    assert_eq!(line("auth.tokens.admin")["value"], json!(["env:TOKEN", "(secret)"]));
+    assert_eq!(setting("cluster.shards")["value"], 5);
+    assert_eq!(setting("cluster.insecure")["value"], false);
+    assert_eq!(setting("cluster.heartbeat")["value"], "100ms");
+    assert_eq!(setting("node.1.admin.listen")["value"], Value::Null);
+    assert_eq!(setting("auth.tokens.viewer")["value"], json!([]));
+    assert_eq!(setting("cluster.shards")["from"], "FLASHSALE__CLUSTER__SHARDS");
+    assert_eq!(setting("cluster.shards")["scope"], "cluster");
+    assert_eq!(setting("node.1.http.advertise")["value"], "127.0.0.1:8090");
+    assert_eq!(setting("node.1.http.advertise")["from"], "default");
+    assert_eq!(setting("node.1.http.advertise")["scope"], "node");
+    assert_eq!(setting("auth.tokens.admin")["value"], json!(["env:TOKEN", "(secret)"]));
     assert!(!report.to_string().contains("first-token") && !report.to_string().contains("second-token"));
 }
 

@@ -8,7 +8,7 @@ mod outbound;
 mod payment;
 mod placement;
 mod reverse_proxy;
-mod shop;
+mod sale_page;
 mod single_node;
 mod sinks;
 mod webhooks;
@@ -354,11 +354,14 @@ fn url_passwords_are_never_printed() {
 #[test]
 fn non_loopback_listener_requires_long_tokens() {
     let exposed = config_replacing("127.0.0.1:8081", "192.0.2.1:8081");
-    let service = |tokens: &str| {
+    let config_with_service_auth = |tokens: &str| {
         exposed.replace("\"open\"", &format!("\"service\"\ntokens.service = [\"aaaa\"]{tokens}"))
     };
-    assert_usage_error(&run_config_check(&service(""), &[]), &["`auth.tokens.admin` is empty", "node 2"]);
-    let run = run_config_check(&service("\ntokens.admin = [\"0123456789abcdef\"]"), &[]);
+    assert_usage_error(
+        &run_config_check(&config_with_service_auth(""), &[]),
+        &["`auth.tokens.admin` is empty", "node 2"],
+    );
+    let run = run_config_check(&config_with_service_auth("\ntokens.admin = [\"0123456789abcdef\"]"), &[]);
     assert_usage_error(&run, &["`auth.tokens.service` has a token of 4 characters", "at least 16"]);
 }
 
@@ -373,8 +376,8 @@ fn segment_size_must_be_page_multiple() {
 
 #[test]
 fn weak_settings_produce_warnings() {
-    let short = config_replacing("\"open\"", "\"open\"\ntokens.admin = [\"four\"]");
-    let run = run_config_check(&short, &[]);
+    let short_token_config = config_replacing("\"open\"", "\"open\"\ntokens.admin = [\"four\"]");
+    let run = run_config_check(&short_token_config, &[]);
     assert_eq!(run.status, 0, "{}", run.stderr);
     let warnings: Vec<&str> = run.stdout.lines().filter(|line| line.starts_with("warning: ")).collect();
     assert!(warnings.len() == 1 && warnings[0].contains("`auth.tokens.admin`"), "{}", run.stdout);

@@ -12,7 +12,7 @@ fn account_settings(name: &str, secret: &str, publishable: &str) -> String {
 }
 
 #[test]
-fn test_keys_default_to_the_sandbox_rate() {
+fn test_mode_keys_lower_the_default_request_rate() {
     for (settings, expected) in [
         (account_settings("eu", "sk_test", "pk_test"), 25),
         (account_settings("eu", "rk_test", "pk_test"), 25),
@@ -51,7 +51,7 @@ fn mixed_test_and_live_keys_cause_a_warning() {
 }
 
 #[test]
-fn timing_settings_are_bounded() {
+fn out_of_range_payment_durations_are_rejected() {
     let payment = |setting| {
         config_with_section("[payment]", &format!("{setting}\n[[payment.account]]\n{VALID_ACCOUNT}"))
     };

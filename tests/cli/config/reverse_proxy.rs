@@ -4,7 +4,7 @@
 use super::*;
 
 #[test]
-fn idle_timeout_outlasts_load_balancers() {
+fn idle_timeout_defaults_to_the_larger_of_75s_and_client_timeout() {
     for (limits, expected) in [
         ("", "75s"),
         ("client_timeout = \"5s\"", "75s"),
@@ -20,8 +20,8 @@ fn idle_timeout_outlasts_load_balancers() {
 }
 
 #[test]
-fn invalid_values_are_rejected() {
-    let verifier = |extra: &str| {
+fn invalid_idle_timeout_and_captcha_settings_are_rejected() {
+    let config_with_verifier = |extra: &str| {
         config_with_limits(&format!(
             "verifier = {{ url = \"https://v.example\", site_key = \"k\", secret = \"s\", {extra} }}"
         ))
@@ -29,10 +29,10 @@ fn invalid_values_are_rejected() {
     let cases: &[(String, &[&str])] = &[
         (config_with_limits("idle_timeout = \"0s\""), &["`limits.idle_timeout`", "\"1s\" to \"2h\""]),
         (
-            verifier("hostnames = [\"https://shop.example\"]"),
+            config_with_verifier("hostnames = [\"https://shop.example\"]"),
             &["`limits.verifier.hostnames`", "without scheme"],
         ),
-        (verifier("action = \"\""), &["`limits.verifier.action`"]),
+        (config_with_verifier("action = \"\""), &["`limits.verifier.action`"]),
     ];
     assert_rejected(cases, &[]);
 }

@@ -8,9 +8,9 @@ const KAFKA_SETTINGS: &str = "name = \"bus\"\ntype = \"kafka\"\nbrokers = \"127.
 const WEBHOOK_SECTION: &str = "[[webhook]]\nname = \"db\"\nurl = \"http://127.0.0.1/\"
 secrets = [\"whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw\"]";
 
-/// Returns a configuration with a `[[sink]]` section that starts on line 3. `more` starts on line 7.
-fn config_with_sink(settings: &str, more: &str) -> String {
-    config_with_section("[[sink]]", &format!("{settings}\n{more}"))
+/// Returns a configuration with a `[[sink]]` section that starts on line 3. `extra_lines` starts on line 7.
+fn config_with_sink(settings: &str, extra_lines: &str) -> String {
+    config_with_section("[[sink]]", &format!("{settings}\n{extra_lines}"))
 }
 
 #[test]
@@ -85,15 +85,18 @@ fn invalid_sinks_are_rejected_without_showing_secrets() {
 }
 
 #[test]
-fn postgres_url_is_a_secret_of_any_form() {
-    let file = config_report(&config_with_sink(POSTGRES_SETTINGS, ""), &[]);
-    assert_eq!(find_setting(&file, "sink.db.url")["value"], "(secret)");
-    assert_eq!(find_setting(&file, "sink.db.url")["scope"], "cluster");
-    assert!(!file.to_string().contains("sink.db.brokers"), "only the settings of the sink's type are listed");
-    let long = format!("host=127.0.0.1 user=shop password=hidden{}", "x".repeat(300));
+fn postgres_url_is_hidden_whether_from_file_or_environment() {
+    let report = config_report(&config_with_sink(POSTGRES_SETTINGS, ""), &[]);
+    assert_eq!(find_setting(&report, "sink.db.url")["value"], "(secret)");
+    assert_eq!(find_setting(&report, "sink.db.url")["scope"], "cluster");
+    assert!(
+        !report.to_string().contains("sink.db.brokers"),
+        "only the settings of the sink's type are listed"
+    );
+    let long_url = format!("host=127.0.0.1 user=shop password=hidden{}", "x".repeat(300));
     for env in [
-        &[("FLASHSALE__SINK__DB__URL", long.as_str())][..],
-        &[("FLASHSALE__SINK__DB__URL", "env:URL"), ("URL", &long)],
+        &[("FLASHSALE__SINK__DB__URL", long_url.as_str())][..],
+        &[("FLASHSALE__SINK__DB__URL", "env:URL"), ("URL", &long_url)],
     ] {
         let overridden = config_report(&config_with_sink(POSTGRES_SETTINGS, ""), env);
         assert_eq!(find_setting(&overridden, "sink.db.url")["from"], "FLASHSALE__SINK__DB__URL");
@@ -102,7 +105,7 @@ fn postgres_url_is_a_secret_of_any_form() {
 }
 
 #[test]
-fn kafka_sink_needs_a_build_with_the_feature() {
+fn kafka_sink_is_accepted_only_with_the_kafka_feature() {
     let sasl = "sasl_mechanism = \"plain\"\nsasl_username = \"shop\"\nsasl_password = \"hidden words\"";
     let content = config_with_sink(KAFKA_SETTINGS, &format!("{sasl}\n[sink.topics]\norder = \"orders\""));
     if !cfg!(feature = "kafka") {
@@ -123,7 +126,7 @@ fn kafka_sink_needs_a_build_with_the_feature() {
 }
 
 #[test]
-fn sizes_and_ages_take_units() {
+fn size_and_duration_settings_require_units() {
     let value = |key: &str, env: &[(&str, &str)]| {
         find_setting(&config_report(VALID_CONFIG, env), key)["value"].clone()
     };

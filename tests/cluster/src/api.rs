@@ -6,7 +6,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::client::{ApiRequest, ApiResponse, ClusterClient, RequestFailure, RetryResult};
-use crate::product::{PRICE, Product};
+use crate::product::{Product, UNIT_PRICE_CENTS};
 use crate::settings::PROVIDER_ACCOUNT_COUNT;
 use crate::wait::wait_until;
 
@@ -22,10 +22,10 @@ pub struct Api {
 
 /// A buyer's reservation request. Retries reuse its idempotency key.
 #[derive(Clone, Debug)]
-pub struct ReserveAttempt {
+pub struct ReservationRequest {
     pub product: String,
     pub buyer: String,
-    pub key: String,
+    pub idempotency_key: String,
 }
 
 /// One node's view of a shard.
@@ -55,9 +55,9 @@ impl ShardState {
     }
 }
 
-impl ReserveAttempt {
-    pub fn new(product: &str, buyer: impl Into<String>, key: impl Into<String>) -> ReserveAttempt {
-        ReserveAttempt { product: product.to_owned(), buyer: buyer.into(), key: key.into() }
+impl ReservationRequest {
+    pub fn new(product: &str, buyer: impl Into<String>, key: impl Into<String>) -> ReservationRequest {
+        ReservationRequest { product: product.to_owned(), buyer: buyer.into(), idempotency_key: key.into() }
     }
 
     /// Builds the request for one unit.
@@ -68,7 +68,7 @@ impl ReserveAttempt {
     /// Builds the request for `quantity` units, with the same idempotency key.
     pub fn request_with_quantity(&self, quantity: u32) -> ApiRequest {
         let path = format!("/v1/products/{}/reservations", self.product);
-        let request = ApiRequest::post(path).buyer(&self.buyer).idempotency_key(&self.key);
+        let request = ApiRequest::post(path).buyer(&self.buyer).idempotency_key(&self.idempotency_key);
         request.body(json!({ "quantity": quantity }))
     }
 }
@@ -79,7 +79,7 @@ pub fn cancel_request(reservation: &str, buyer: &str) -> ApiRequest {
 
 /// Builds a request that confirms an external payment for a reservation.
 pub fn confirm_request(reservation: &str, buyer: &str) -> ApiRequest {
-    let body = json!({ "payment_reference": format!("paid-{buyer}"), "amount": PRICE, "currency": "usd" });
+    let body = json!({ "payment_reference": format!("paid-{buyer}"), "amount": UNIT_PRICE_CENTS, "currency": "usd" });
     let request = ApiRequest::post(format!("/v1/reservations/{reservation}/confirm"));
     request.buyer(buyer).idempotency_key(format!("confirm-{reservation}")).with_service_token().body(body)
 }
@@ -221,11 +221,11 @@ impl Api {
     /// Returns `node`'s view of all shards, in shard order.
     pub async fn shards(&self, node: u64) -> Option<Vec<ShardState>> {
         let status = self.try_fetch_json(node, &ApiRequest::get("/v1/cluster").with_admin_token()).await?;
-        Some(status["shards"].as_array()?.iter().map(shard_state).collect())
+        Some(status["shards"].as_array()?.iter().map(parse_shard_state).collect())
     }
 }
 
-fn shard_state(shard: &Value) -> ShardState {
+fn parse_shard_state(shard: &Value) -> ShardState {
     let replicas = shard["replicas"].as_array().into_iter().flatten();
     let voters =
         shard["members"].as_array().into_iter().flatten().filter(|member| member["role"] != "learner");
@@ -233,11 +233,11 @@ fn shard_state(shard: &Value) -> ShardState {
         voters: voters.filter_map(|member| member["node"].as_u64()).collect(),
         leader: shard["leader"].as_u64(),
         term: shard["term"].as_u64().unwrap_or(0),
-        replicas: replicas.map(replica_state).collect(),
+        replicas: replicas.map(parse_replica_state).collect(),
     }
 }
 
-fn replica_state(replica: &Value) -> ReplicaState {
+fn parse_replica_state(replica: &Value) -> ReplicaState {
     let number = |field: &str| replica[field].as_u64().unwrap_or(0);
     ReplicaState {
         node: number("node"),

@@ -3,7 +3,7 @@
 
 use std::time::Instant;
 
-use crate::api::ReserveAttempt;
+use crate::api::ReservationRequest;
 use crate::client::RetryResult;
 
 /// A buyer's reservation request ("attempt"), with its retries and the last known state of its hold.
@@ -11,7 +11,7 @@ use crate::client::RetryResult;
 pub struct AttemptRecord {
     pub product: String,
     pub buyer: String,
-    pub key: String,
+    pub idempotency_key: String,
     /// When the request was first sent.
     pub started_at: Instant,
     /// When retrying stopped, because a final response (any status but 503 or 504) arrived or time ran out.
@@ -58,7 +58,7 @@ pub enum HoldState {
 
 impl AttemptRecord {
     /// Records the result of a reservation request.
-    pub(crate) fn new(attempt: ReserveAttempt, result: &RetryResult) -> AttemptRecord {
+    pub(crate) fn new(attempt: ReservationRequest, result: &RetryResult) -> AttemptRecord {
         let outcome = match &result.response {
             Some(response) if response.is_success() => {
                 AttemptOutcome::Granted { reservation: response.str_field("id").to_owned() }
@@ -69,13 +69,13 @@ impl AttemptRecord {
             }),
             None => AttemptOutcome::Unknown,
         };
-        let ReserveAttempt { product, buyer, key } = attempt;
+        let ReservationRequest { product, buyer, idempotency_key } = attempt;
         let RetryResult { started_at, finished_at, send_count, is_ambiguous, .. } = *result;
         let hold_state = HoldState::Held;
         AttemptRecord {
             product,
             buyer,
-            key,
+            idempotency_key,
             started_at,
             finished_at,
             send_count,
@@ -131,7 +131,7 @@ pub(crate) fn test_record(buyer: &str, outcome: AttemptOutcome, hold_state: Hold
     AttemptRecord {
         product: "shoe".to_owned(),
         buyer: buyer.to_owned(),
-        key: format!("key-{buyer}"),
+        idempotency_key: format!("key-{buyer}"),
         started_at: now,
         finished_at: now,
         send_count: 1,

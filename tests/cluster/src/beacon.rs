@@ -42,7 +42,7 @@ impl TestBeacon {
     }
 
     /// Switches the relay on or off.
-    pub fn set_available(&self, available: bool) {
+    pub fn set_relay_available(&self, available: bool) {
         self.relay.set_available(available);
     }
 

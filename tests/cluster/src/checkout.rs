@@ -8,17 +8,17 @@ use std::time::{Duration, Instant, SystemTime};
 use reqwest::redirect::Policy;
 use serde_json::{Value, json};
 
-use crate::api::{Api, ReserveAttempt, abandon_payment_request};
+use crate::api::{Api, ReservationRequest, abandon_payment_request};
 use crate::attempt_record::{AttemptRecord, HoldState};
 use crate::client::{ApiRequest, http_client_builder};
+use crate::failure_report::Timeline;
 use crate::local_cluster::Cluster;
 use crate::order::timestamp_field;
 use crate::product::Product;
 use crate::provider::ProviderSimulator;
-use crate::report::Timeline;
 use crate::rng::TestRng;
-use crate::sampler::StockSampler;
 use crate::settings::ClusterSettings;
+use crate::stock_sampler::StockSampler;
 
 /// Default time allowed for a payment, including faults and elections.
 const PAYMENT_TIMEOUT: Duration = Duration::from_secs(90);
@@ -111,9 +111,9 @@ impl Customer {
         ApiRequest::post(path).buyer(&self.buyer).idempotency_key(self.idempotency_key()).body(body)
     }
 
-    fn payment_request(&self, reservation: &str, number: usize, card: TestCard) -> ApiRequest {
+    fn payment_request(&self, reservation: &str, card_index: usize, card: TestCard) -> ApiRequest {
         let path = format!("/v1/reservations/{reservation}/payment");
-        let key = format!("pay-{}-{number}", self.buyer);
+        let key = format!("pay-{}-{card_index}", self.buyer);
         ApiRequest::post(path).buyer(&self.buyer).idempotency_key(key).body(card.to_json())
     }
 }
@@ -136,7 +136,7 @@ pub struct CheckoutClient {
     seed: u64,
     timeout: Duration,
     browser: reqwest::Client,
-    in_flight: Arc<AtomicU64>,
+    in_flight_payments: Arc<AtomicU64>,
 }
 
 impl CheckoutClient {
@@ -148,7 +148,7 @@ impl CheckoutClient {
             seed: cluster.seed,
             timeout: PAYMENT_TIMEOUT,
             browser: browser.expect("HTTP client builds"),
-            in_flight: Arc::default(),
+            in_flight_payments: Arc::default(),
         }
     }
 
@@ -159,7 +159,7 @@ impl CheckoutClient {
 
     /// Returns the number of payments whose result is still being polled.
     pub fn payments_in_flight(&self) -> u64 {
-        self.in_flight.load(Relaxed)
+        self.in_flight_payments.load(Relaxed)
     }
 
     /// Runs all customers, `concurrency` at a time, until each has finished or abandoned its payment.
@@ -179,7 +179,7 @@ impl CheckoutClient {
             .api
             .send_with_retry(rng.pick(&self.api.client.members()), &customer.reservation_request())
             .await;
-        let attempt = ReserveAttempt::new(&customer.product, &customer.buyer, customer.idempotency_key());
+        let attempt = ReservationRequest::new(&customer.product, &customer.buyer, customer.idempotency_key());
         let mut record = AttemptRecord::new(attempt, &result);
         if let Some(reservation) = record.reservation().map(str::to_owned) {
             record.hold_state = self.pay(customer, &reservation, &mut rng).await;
@@ -189,9 +189,9 @@ impl CheckoutClient {
 
     /// Tries the customer's cards in order until one is not declined.
     pub async fn pay(&self, customer: &Customer, reservation: &str, rng: &mut TestRng) -> HoldState {
-        for (number, &card) in customer.cards.iter().enumerate() {
-            if number > 0 || !customer.is_single_request {
-                let request = customer.payment_request(reservation, number, card);
+        for (card_index, &card) in customer.cards.iter().enumerate() {
+            if card_index > 0 || !customer.is_single_request {
+                let request = customer.payment_request(reservation, card_index, card);
                 let result = self.api.send_with_retry(rng.pick(&self.api.client.members()), &request).await;
                 let status = result.response.as_ref().map(|response| response.status);
                 if status == Some(410) {
@@ -202,9 +202,9 @@ impl CheckoutClient {
                     return HoldState::Unknown;
                 }
             }
-            self.in_flight.fetch_add(1, Relaxed);
+            self.in_flight_payments.fetch_add(1, Relaxed);
             let payment = self.poll_payment(customer, reservation, card, rng).await;
-            self.in_flight.fetch_sub(1, Relaxed);
+            self.in_flight_payments.fetch_sub(1, Relaxed);
             match payment {
                 PaymentResult::Paid(order) => return HoldState::Paid { order },
                 PaymentResult::Declined => {}
@@ -224,7 +224,7 @@ impl CheckoutClient {
         card: TestCard,
         rng: &mut TestRng,
     ) -> PaymentResult {
-        let (started_at, mut is_submitted) = (Instant::now(), false);
+        let (started_at, mut is_challenge_submitted) = (Instant::now(), false);
         let path = format!("/v1/reservations/{reservation}");
         let poll_request = ApiRequest::get(path).buyer(&customer.buyer);
         let mut last_body = Value::Null;
@@ -232,8 +232,8 @@ impl CheckoutClient {
             tokio::time::sleep(POLL_INTERVAL).await;
             let result = self.api.send_with_retry(rng.pick(&self.api.client.members()), &poll_request).await;
             let Some(response) = result.response else { continue };
-            let action = &response.body["payment"]["next_action"]["redirect_to_url"]["url"];
-            match (response.str_field("status"), action.as_str()) {
+            let challenge_url = &response.body["payment"]["next_action"]["redirect_to_url"]["url"];
+            match (response.str_field("status"), challenge_url.as_str()) {
                 ("paid", _) => return PaymentResult::Paid(response.str_field("order_id").to_owned()),
                 ("held", _) if response.body["payment"]["status"] == "declined" => {
                     return PaymentResult::Declined;
@@ -249,9 +249,9 @@ impl CheckoutClient {
                     let request = abandon_payment_request(reservation, &customer.buyer);
                     self.api.send_with_retry(response.node, &request).await;
                 }
-                ("paying", Some(url)) if !is_submitted => {
+                ("paying", Some(url)) if !is_challenge_submitted => {
                     let Some(outcome) = card.challenge_outcome else { return PaymentResult::Abandoned };
-                    is_submitted = self.submit_challenge(url, outcome).await;
+                    is_challenge_submitted = self.submit_challenge(url, outcome).await;
                 }
                 ("paying", _) => {}
                 _ => {
@@ -280,7 +280,7 @@ fn is_past_expiry(reservation: &Value) -> bool {
 }
 
 /// The id of the product that every [`CardPaymentFixture`] sells.
-pub const PRODUCT: &str = "shoe";
+pub const PRODUCT_ID: &str = "shoe";
 
 /// A cluster with one product on sale, a simulated payment provider, a checkout client, and a background task
 /// that samples the stock on every node.
@@ -307,8 +307,8 @@ impl CardPaymentFixture {
         let mut cluster = Cluster::prepare(settings);
         let provider = ProviderSimulator::start(&cluster, &fault_script(cluster.seed)).await;
         cluster.start_all().await;
-        cluster.api.put_product(&Product::new(PRODUCT, stock).with_provider_payment()).await;
-        let sampler = StockSampler::start(&cluster.api, stock, || PRODUCT.to_owned());
+        cluster.api.put_product(&Product::new(PRODUCT_ID, stock).with_provider_payment()).await;
+        let sampler = StockSampler::start(&cluster.api, stock, || PRODUCT_ID.to_owned());
         let checkout = CheckoutClient::new(&cluster);
         CardPaymentFixture { cluster, provider, checkout, sampler }
     }

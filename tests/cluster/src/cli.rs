@@ -52,7 +52,7 @@ impl CliOutput {
 
     /// Asserts the exit status, and that the last line of stderr contains all of `expected`.
     #[track_caller]
-    pub fn assert_last_line(&self, status: i32, expected: &[&str]) {
+    pub fn assert_last_stderr_line(&self, status: i32, expected: &[&str]) {
         assert_eq!(self.status, status, "{}", self.stderr);
         let last_line = self.stderr.lines().last().unwrap_or_default();
         for fragment in expected {
@@ -63,7 +63,7 @@ impl CliOutput {
     /// Asserts the exit status, and that the only output is one line on stderr with all of `expected`.
     #[track_caller]
     pub fn assert_one_line_error(&self, status: i32, expected: &[&str]) {
-        self.assert_last_line(status, expected);
+        self.assert_last_stderr_line(status, expected);
         assert_eq!((self.stdout.as_str(), self.stderr.lines().count()), ("", 1), "{self:?}");
     }
 }

@@ -133,7 +133,7 @@ impl ApiResponse {
 
     /// Returns whether the status is neither 503 (nothing happened) nor 504 (the outcome is unknown). Those
     /// two statuses call for a retry.
-    pub fn is_definite(&self) -> bool {
+    pub fn is_final(&self) -> bool {
         !matches!(self.status, 503 | 504)
     }
 }
@@ -203,7 +203,7 @@ impl ClusterClient {
         for (node, _) in self.nodes.iter().cycle().skip(start_index) {
             result.send_count += 1;
             match self.send(*node, request).await {
-                Ok(response) if response.is_definite() => {
+                Ok(response) if response.is_final() => {
                     result.response = Some(response);
                     break;
                 }

@@ -10,7 +10,7 @@ use crate::api::ShardState;
 use crate::cli::CliOutput;
 use crate::local_cluster::Cluster;
 use crate::network::LinkState;
-use crate::settings::NODES;
+use crate::settings::NODE_IDS;
 use crate::wait::wait_until_some;
 
 /// Time allowed for an election on a loaded machine.
@@ -60,9 +60,9 @@ impl Cluster {
     }
 
     /// Sets a fixed round-trip time between two sets of nodes, as if the sets were in different regions.
-    pub fn set_delay(&self, one: &[u64], other: &[u64], round_trip: Duration) {
-        for &node in one {
-            other
+    pub fn set_round_trip_time(&self, first_nodes: &[u64], second_nodes: &[u64], round_trip: Duration) {
+        for &node in first_nodes {
+            second_nodes
                 .iter()
                 .for_each(|&peer| self.set_links_between(node, peer, LinkState::Delayed(round_trip / 2)));
         }
@@ -110,7 +110,7 @@ impl Cluster {
 
     /// Gives every node an adjustable clock with offset zero. Call this before starting any node.
     pub fn install_clocks(&mut self) {
-        NODES.into_iter().for_each(|node| self.install_clock(node).set_offset_ms(0));
+        NODE_IDS.into_iter().for_each(|node| self.install_clock(node).set_offset_ms(0));
     }
 
     /// Gives a node an adjustable clock from its next start. The caller must set the offset before that
@@ -153,7 +153,7 @@ impl Cluster {
 
     /// Returns the other two nodes of a three-node cluster.
     pub fn other_nodes(&self, node: u64) -> [u64; 2] {
-        let others: Vec<u64> = NODES.into_iter().filter(|&other| other != node).collect();
+        let others: Vec<u64> = NODE_IDS.into_iter().filter(|&other| other != node).collect();
         [others[0], others[1]]
     }
 }

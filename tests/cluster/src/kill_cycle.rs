@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use crate::local_cluster::Cluster;
 use crate::probe::AvailabilityProbe;
 use crate::rng::TestRng;
-use crate::settings::NODES;
+use crate::settings::NODE_IDS;
 use crate::wait::let_time_pass;
 
 /// Upper bound of the random delay before a kill.
@@ -44,20 +44,20 @@ impl KillCycle {
         let leader = cluster.leader_of(product).await;
         let victims = match (target, rng.below(10)) {
             (KillTarget::Leader, _) | (_, 0..4) => vec![leader],
-            (_, 4..7) => vec![rng.pick(&NODES)],
-            (_, 7..9) => cluster.other_nodes(rng.pick(&NODES)).to_vec(),
-            _ => NODES.to_vec(),
+            (_, 4..7) => vec![rng.pick(&NODE_IDS)],
+            (_, 7..9) => cluster.other_nodes(rng.pick(&NODE_IDS)).to_vec(),
+            _ => NODE_IDS.to_vec(),
         };
         cluster.kill(&victims);
-        let mut healed_at = Instant::now();
+        let mut quorum_running_at = Instant::now();
         let_time_pass(Duration::from_millis(rng.below(DOWNTIME_MS_MAX))).await;
         for &victim in &victims {
             cluster.start_node(victim);
         }
         if victims.len() > 1 {
-            healed_at = Instant::now();
+            quorum_running_at = Instant::now();
         }
-        let outage = probe.assert_recovers(healed_at).await;
+        let outage = probe.assert_recovers(quorum_running_at).await;
         // One time in three, let the next kill happen before the victims are ready.
         if rng.below(3) > 0 {
             cluster.wait_until_ready().await;

@@ -7,21 +7,21 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
-use crate::api::{self, Api, ReserveAttempt};
+use crate::api::{self, Api, ReservationRequest};
 use crate::attempt_record::{AttemptOutcome, AttemptRecord, HoldState, count_ambiguous, count_granted};
 use crate::client::{ApiRequest, ApiResponse};
 use crate::invariants::check_all_invariants;
 use crate::local_cluster::Cluster;
 use crate::product::Product;
 use crate::rng::TestRng;
-use crate::sampler::StockSampler;
+use crate::stock_sampler::StockSampler;
 use crate::wait::wait_until;
 
 /// Concurrency and behavior of the simulated buyers.
 #[derive(Clone, Copy, Debug)]
 pub struct LoadProfile {
     /// Number of concurrent buyers.
-    pub buyers: u64,
+    pub buyer_count: u64,
     /// Delay between one buyer finishing and the next starting. Controls the request rate.
     pub pause: Duration,
     /// Request timeout, after which a buyer retries on another node.
@@ -36,7 +36,7 @@ pub struct LoadProfile {
 impl Default for LoadProfile {
     fn default() -> LoadProfile {
         LoadProfile {
-            buyers: 16,
+            buyer_count: 16,
             pause: Duration::from_millis(20),
             timeout: Duration::from_secs(6),
             cancel_percent: 15,
@@ -57,7 +57,7 @@ const REFUSALS_PER_PRODUCT: u64 = 40;
 #[derive(Debug)]
 pub struct BuyerLoad {
     shared: Arc<LoadState>,
-    buyers: Vec<JoinHandle<()>>,
+    buyer_tasks: Vec<JoinHandle<()>>,
     sampler: Option<StockSampler>,
 }
 
@@ -99,13 +99,17 @@ impl BuyerLoad {
             recent_refusals: AtomicU64::new(0),
             records: Mutex::default(),
         });
-        let buyers = (0..profile.buyers).map(|_| tokio::spawn(Arc::clone(&shared).run_buyers()));
-        BuyerLoad { buyers: buyers.collect(), shared, sampler: None }
+        let buyers = (0..profile.buyer_count).map(|_| tokio::spawn(Arc::clone(&shared).run_buyers()));
+        BuyerLoad { buyer_tasks: buyers.collect(), shared, sampler: None }
     }
 
     /// Like [`BuyerLoad::start`], but also reads the product's stock counters periodically. Stopping the load
     /// checks those samples.
-    pub async fn start_sampled(cluster: &Cluster, product: Product, profile: LoadProfile) -> BuyerLoad {
+    pub async fn start_with_stock_sampling(
+        cluster: &Cluster,
+        product: Product,
+        profile: LoadProfile,
+    ) -> BuyerLoad {
         let stock = product.stock;
         let load = BuyerLoad::start(cluster, product, profile).await;
         let shared = Arc::clone(&load.shared);
@@ -116,18 +120,18 @@ impl BuyerLoad {
     }
 
     /// Waits until buyers have reserved `units` more units.
-    pub async fn wait_for_grants(&self, units: u64) {
-        self.wait_for_total_grants(self.shared.grant_count.load(Relaxed) + units).await;
+    pub async fn wait_for_reserved_units(&self, units: u64) {
+        self.wait_for_total_reserved_units(self.shared.grant_count.load(Relaxed) + units).await;
     }
 
     /// Waits until buyers have reserved `units` units in total.
-    pub async fn wait_for_total_grants(&self, units: u64) {
+    pub async fn wait_for_total_reserved_units(&self, units: u64) {
         let is_reached = || std::future::ready(self.shared.grant_count.load(Relaxed) >= units);
         wait_until(&format!("{units} units are granted"), GRANT_TIMEOUT, is_reached).await;
     }
 
     /// Returns whether any request has had an unknown outcome, as an injected fault can cause.
-    pub fn was_interrupted(&self) -> bool {
+    pub fn had_unknown_outcome(&self) -> bool {
         count_ambiguous(&self.shared.records.lock().expect("lock is not poisoned")) > 0
     }
 
@@ -144,7 +148,7 @@ impl BuyerLoad {
     /// requests.
     pub async fn stop(self) -> Vec<AttemptRecord> {
         self.shared.is_stopping.store(true, Relaxed);
-        for buyer in self.buyers {
+        for buyer in self.buyer_tasks {
             buyer.await.expect("buyer task does not panic");
         }
         if let Some(sampler) = self.sampler {
@@ -174,7 +178,7 @@ impl LoadState {
             let product = self.current_product();
             // Buyer ids are limited to 64 characters.
             let buyer: String = format!("buyer-{number}-of-{product}").chars().take(64).collect();
-            let attempt = ReserveAttempt::new(&product, buyer, format!("visit-{number}"));
+            let attempt = ReservationRequest::new(&product, buyer, format!("visit-{number}"));
             let mut rng = TestRng::new(self.seed, number);
             let record = run_attempt(&self.api, attempt, self.profile, &mut rng).await;
             self.add_record(record).await;
@@ -222,7 +226,7 @@ impl LoadState {
 /// Runs one buyer: reserves a unit, then randomly cancels, pays for or keeps the hold.
 pub async fn run_attempt(
     api: &Api,
-    attempt: ReserveAttempt,
+    attempt: ReservationRequest,
     profile: LoadProfile,
     rng: &mut TestRng,
 ) -> AttemptRecord {

@@ -13,11 +13,11 @@ use crate::api::Api;
 use crate::cli::{CliOutput, RunningCommand};
 use crate::client::ClusterClient;
 use crate::environment::{self, flashsale_binary};
+use crate::failure_report::{self, Timeline};
+use crate::machine_share::ClusterSlot;
 use crate::network::ProxyNetwork;
 use crate::node::Node;
-use crate::report::{self, Timeline};
 use crate::settings::{ADMIN_TOKEN, ClusterSettings, NodeRole, Ports, TLS_DIRECTORY};
-use crate::slot::ClusterSlot;
 use crate::tls::{TlsProxy, run_certs_command};
 use crate::wait::wait_until;
 
@@ -47,7 +47,7 @@ pub struct Cluster {
     _tls_proxies: Vec<TlsProxy>,
     directory: TempDir,
     pub(super) settings: ClusterSettings,
-    /// Role and configuration file of each node that [`Cluster::start_joining`] started.
+    /// Role and configuration file of each node that [`Cluster::start_joining_nodes`] started.
     pub(super) joined_nodes: BTreeMap<u64, (NodeRole, PathBuf)>,
     // This cluster's reserved share of the machine. It is dropped last, so that a waiting test starts only
     // after this cluster is gone.
@@ -110,7 +110,7 @@ impl Cluster {
 
     /// Creates the directory and configuration of a cluster without starting any node.
     pub fn prepare(settings: ClusterSettings) -> Cluster {
-        report::record_panics();
+        failure_report::record_panics();
         let slot = ClusterSlot::acquire(settings.machine_share);
         let directory = tempfile::tempdir_in(environment::scratch_dir()).expect("a directory");
         let ports = Ports::find_free(slot.index);
@@ -119,7 +119,8 @@ impl Cluster {
         let ids = settings.initial_nodes().into_iter().chain(settings.spare_nodes.iter().copied());
         let nodes = ids.map(|id| Node::new(id, ports.http(id), directory.path(), settings.extra_log_filter));
         let nodes: Vec<Node> = nodes.collect();
-        let mut addresses: Vec<(u64, SocketAddr)> = nodes.iter().map(|node| (node.id, node.http)).collect();
+        let mut addresses: Vec<(u64, SocketAddr)> =
+            nodes.iter().map(|node| (node.id, node.http_address)).collect();
         let mut tls_proxies = Vec::new();
         if settings.has_tls {
             run_certs_command(&directory.path().join("cluster.toml"), &[]);
@@ -147,11 +148,11 @@ impl Cluster {
     }
 
     pub fn shard_count(&self) -> u16 {
-        self.settings.shards
+        self.settings.shard_count
     }
 
     pub fn shard_of(&self, product: &str) -> u16 {
-        ProductId::new(product).expect("a well-formed id").shard(self.settings.shards).0
+        ProductId::new(product).expect("a well-formed id").shard(self.settings.shard_count).0
     }
 
     pub fn config_path(&self) -> PathBuf {
@@ -286,6 +287,6 @@ impl Drop for Cluster {
             self.directory.disable_cleanup(true);
             eprintln!("--- kept: {}", self.directory.path().display());
         }
-        eprintln!("--- failure, FLASHSALE_SEED={}: {}", self.seed, report::last_panic());
+        eprintln!("--- failure, FLASHSALE_SEED={}: {}", self.seed, failure_report::last_panic());
     }
 }

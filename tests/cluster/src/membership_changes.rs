@@ -86,7 +86,7 @@ impl Cluster {
     }
 
     /// Returns all events that `node` serves, ordered by id. Returns `None` if a request fails.
-    pub async fn events(&self, node: u64) -> Option<Vec<Value>> {
+    pub async fn fetch_all_events(&self, node: u64) -> Option<Vec<Value>> {
         let (mut events, mut after) = (Vec::new(), String::new());
         loop {
             let page = self

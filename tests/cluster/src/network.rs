@@ -74,7 +74,7 @@ pub(crate) struct ProxyNetwork {
 /// Counts of the faults injected by lossy links.
 #[derive(Debug, Default)]
 struct LinkFaultCounts {
-    delayed: AtomicU64,
+    delayed_chunks: AtomicU64,
     resets: AtomicU64,
 }
 
@@ -90,10 +90,10 @@ struct LinkProxy {
 
 impl ProxyNetwork {
     /// Starts a healthy proxy for each ordered pair of nodes.
-    pub(crate) async fn start(nodes: &[u64], ports: Ports, seed: u64) -> ProxyNetwork {
+    pub(crate) async fn start(node_ids: &[u64], ports: Ports, seed: u64) -> ProxyNetwork {
         let (mut links, fault_counts) = (Vec::new(), Arc::<LinkFaultCounts>::default());
-        for &from in nodes {
-            for &to in nodes.iter().filter(|&&to| to != from) {
+        for &from in node_ids {
+            for &to in node_ids.iter().filter(|&&to| to != from) {
                 let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a free port");
                 let address = listener.local_addr().expect("listener is bound");
                 let state = watch::Sender::new(LinkState::Healthy);
@@ -117,7 +117,7 @@ impl ProxyNetwork {
 
     /// Returns how many chunks simulated loss has delayed, and how many connections were reset.
     pub(crate) fn fault_counts(&self) -> (u64, u64) {
-        (self.fault_counts.delayed.load(Relaxed), self.fault_counts.resets.load(Relaxed))
+        (self.fault_counts.delayed_chunks.load(Relaxed), self.fault_counts.resets.load(Relaxed))
     }
 
     pub(crate) fn set_link_state(&self, from: u64, to: u64, state: LinkState) {
@@ -171,7 +171,7 @@ impl TrafficShaper {
                 None
             }
             LinkState::Lossy { lost_percent, .. } if self.rng.below(100) < lost_percent => {
-                self.fault_counts.delayed.fetch_add(1, Relaxed);
+                self.fault_counts.delayed_chunks.fetch_add(1, Relaxed);
                 Some(now + Duration::from_millis(RETRANSMIT_MS_MIN + self.rng.below(RETRANSMIT_JITTER_MS)))
             }
             _ => Some(now),
@@ -180,19 +180,19 @@ impl TrafficShaper {
 }
 
 /// Proxies every accepted connection to the address `to`. Aborting this task also closes the connections.
-async fn accept_connections(listener: TcpListener, to: SocketAddr, mut shaper: TrafficShaper) {
+async fn accept_connections(listener: TcpListener, target_address: SocketAddr, mut shaper: TrafficShaper) {
     let mut connections = JoinSet::new();
     loop {
         while connections.try_join_next().is_some() {}
         let Ok((client, _)) = listener.accept().await else { continue };
         if *shaper.state.borrow() != LinkState::Disconnected {
-            connections.spawn(proxy_connection(client, to, shaper.fork()));
+            connections.spawn(proxy_connection(client, target_address, shaper.fork()));
         }
     }
 }
 
-async fn proxy_connection(client: TcpStream, to: SocketAddr, mut shaper: TrafficShaper) {
-    let Ok(upstream) = TcpStream::connect(to).await else { return };
+async fn proxy_connection(client: TcpStream, target_address: SocketAddr, mut shaper: TrafficShaper) {
+    let Ok(upstream) = TcpStream::connect(target_address).await else { return };
     if client.set_nodelay(true).is_err() || upstream.set_nodelay(true).is_err() {
         return;
     }

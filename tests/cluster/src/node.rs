@@ -27,7 +27,7 @@ const MILLIS_PER_TICK: u64 = 10;
 #[derive(Debug)]
 pub struct Node {
     pub id: u64,
-    pub http: SocketAddr,
+    pub http_address: SocketAddr,
     pub log_path: PathBuf,
     /// Log filter directives added to the defaults.
     extra_log_filter: Option<&'static str>,
@@ -39,10 +39,15 @@ pub struct Node {
 
 impl Node {
     /// Creates a node without starting it.
-    pub fn new(id: u64, http: SocketAddr, directory: &Path, extra_log_filter: Option<&'static str>) -> Node {
+    pub fn new(
+        id: u64,
+        http_address: SocketAddr,
+        directory: &Path,
+        extra_log_filter: Option<&'static str>,
+    ) -> Node {
         Node {
             id,
-            http,
+            http_address,
             log_path: directory.join(format!("node-{id}.log")),
             extra_log_filter,
             launcher: Vec::new(),
@@ -164,10 +169,10 @@ impl Node {
         }
     }
 
-    pub fn log_tail(&self, lines: usize) -> String {
+    pub fn log_tail(&self, line_count: usize) -> String {
         let text = std::fs::read_to_string(&self.log_path).unwrap_or_default();
         let all_lines: Vec<&str> = text.lines().collect();
-        all_lines[all_lines.len().saturating_sub(lines)..].join("\n")
+        all_lines[all_lines.len().saturating_sub(line_count)..].join("\n")
     }
 
     pub fn log_bytes(&self) -> u64 {

@@ -2,12 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use crate::api::{Api, ReserveAttempt};
+use crate::api::{Api, ReservationRequest};
 use crate::client::ApiResponse;
+use crate::failure_report::{Timeline, assert_no_violations};
 use crate::invariants::recovery;
 use crate::local_cluster::Cluster;
 use crate::product::{DEFAULT_SHARD_COUNT, Product};
-use crate::report::{Timeline, assert_no_violations};
 use crate::stall_detector::StallDetector;
 
 /// How long to wait for a node before trying the next one. A suspended node process would never respond.
@@ -20,22 +20,28 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(30);
 pub struct AvailabilityProbe {
     api: Api,
     timeline: Timeline,
-    products: Vec<String>,
-    rounds: u64,
+    product_ids: Vec<String>,
+    round_count: u64,
     stall_detector: StallDetector,
 }
 
 impl AvailabilityProbe {
     /// Creates the probe's products.
     pub async fn start(cluster: &Cluster) -> AvailabilityProbe {
-        let mut products = Vec::new();
+        let mut product_ids = Vec::new();
         for shard in 0..DEFAULT_SHARD_COUNT {
             let product = Product::on_shard(shard, "probe", 1_000_000);
             cluster.api.put_product(&product).await;
-            products.push(product.id);
+            product_ids.push(product.id);
         }
         let (api, timeline) = (cluster.api.with_timeout(REQUEST_TIMEOUT), cluster.timeline.clone());
-        AvailabilityProbe { api, timeline, products, rounds: 0, stall_detector: StallDetector::start() }
+        AvailabilityProbe {
+            api,
+            timeline,
+            product_ids,
+            round_count: 0,
+            stall_detector: StallDetector::start(),
+        }
     }
 
     /// Like [`AvailabilityProbe::measure_recovery`], but asserts that the recovery was fast enough.
@@ -48,11 +54,11 @@ impl AvailabilityProbe {
     /// Waits until every shard accepts a reservation through any node. Returns the time since `healed_at`,
     /// when the injected fault ended. Periods in which the test machine itself stalled are not counted.
     pub async fn measure_recovery(&mut self, healed_at: Instant) -> Duration {
-        self.rounds += 1;
-        let probes = self.products.iter().map(|product| probe_shard(&self.api, product, self.rounds));
+        self.round_count += 1;
+        let probes = self.product_ids.iter().map(|product| probe_shard(&self.api, product, self.round_count));
         futures_util::future::join_all(probes).await;
         let now = Instant::now();
-        let outage = (now - healed_at).saturating_sub(self.stall_detector.stalled_between(healed_at, now));
+        let outage = (now - healed_at).saturating_sub(self.stall_detector.stall_time_between(healed_at, now));
         self.timeline.record(format!("recovered after {outage:?}"));
         outage
     }
@@ -62,7 +68,8 @@ impl AvailabilityProbe {
 /// not delay the result.
 async fn probe_shard(api: &Api, product: &str, round: u64) {
     let request =
-        ReserveAttempt::new(product, format!("probe-{product}-{round}"), format!("round-{round}")).request();
+        ReservationRequest::new(product, format!("probe-{product}-{round}"), format!("round-{round}"))
+            .request();
     let members = api.client.members().into_iter();
     let sends = members.map(|node| Box::pin(api.client.send_with_retry(node, &request, PROBE_TIMEOUT)));
     let (first, _, _) = futures_util::future::select_all(sends).await;

@@ -26,10 +26,10 @@ impl Product {
         Product { id: id.into(), stock, hold_seconds: 3_600, max_per_buyer: 1, payment_mode: "external" }
     }
 
-    /// Creates a product whose id starts with `name` and hashes to `shard`.
-    pub fn on_shard(shard: u16, name: &str, stock: u64) -> Product {
+    /// Creates a product whose id starts with `id_prefix` and hashes to `shard`.
+    pub fn on_shard(shard: u16, id_prefix: &str, stock: u64) -> Product {
         let id = (0..)
-            .map(|n| format!("{name}-{n}"))
+            .map(|n| format!("{id_prefix}-{n}"))
             .find(|id| shard_of(id) == shard)
             .expect("some id hashes to the shard");
         Product::new(id, stock)
@@ -46,11 +46,11 @@ impl Product {
     /// Returns the body of the `PUT` request that creates the product.
     pub fn to_json(&self) -> Value {
         json!({
-            "name": self.id, "price": {"amount": PRICE, "currency": "usd"}, "stock": self.stock,
+            "name": self.id, "price": {"amount": UNIT_PRICE_CENTS, "currency": "usd"}, "stock": self.stock,
             "hold_seconds": self.hold_seconds, "max_per_buyer": self.max_per_buyer, "payment": self.payment_mode,
         })
     }
 }
 
 /// Unit price of every test product, in US cents.
-pub const PRICE: u64 = 1_000;
+pub const UNIT_PRICE_CENTS: u64 = 1_000;

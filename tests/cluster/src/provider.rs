@@ -10,9 +10,9 @@ use simulator::{
     Account, AuditedKey, FaultScript, IntentStatus, Options, RunningSimulator, Simulator, WebhookOptions,
 };
 
-use crate::intent::LedgerIntent;
+use crate::failure_report;
+use crate::ledger_intent::LedgerIntent;
 use crate::local_cluster::Cluster;
-use crate::report;
 use crate::settings::{PROVIDER_ACCOUNT_COUNT, PROVIDER_WEBHOOK_PATH, webhook_secret_file};
 use crate::wait::wait_until;
 
@@ -103,7 +103,7 @@ impl ProviderSimulator {
                 self.format_intents(|intent| intent.metadata.get("reservation").is_some_and(is_mentioned));
             eprintln!("--- provider ledger entries for the violations:\n{entries}");
         }
-        report::assert_no_violations(violations);
+        failure_report::assert_no_violations(violations);
     }
 
     fn format_intents(&self, is_shown: impl Fn(&simulator::AuditedIntent) -> bool) -> String {
@@ -135,12 +135,12 @@ impl Drop for ProviderSimulator {
             return;
         }
         eprintln!("--- provider simulator; fault counts {:?}; unresolved intents:", self.fault_counts());
-        eprintln!("{}", self.format_intents(|intent| is_open(intent.status)));
+        eprintln!("{}", self.format_intents(|intent| is_unresolved(intent.status)));
     }
 }
 
 /// Returns whether an intent is still expected to change. An unconfirmed intent is not, because the response
 /// that carried its id may have been lost, in which case no node can act on it.
-fn is_open(status: IntentStatus) -> bool {
+fn is_unresolved(status: IntentStatus) -> bool {
     !matches!(status, IntentStatus::Succeeded | IntentStatus::Canceled | IntentStatus::RequiresConfirmation)
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use sha2::Sha256;
 
 use crate::client::http_client_builder;
-use crate::intent::LedgerIntent;
+use crate::ledger_intent::LedgerIntent;
 use crate::local_cluster::Cluster;
 use crate::wait::wait_until_some;
 
@@ -54,13 +54,13 @@ impl ProviderApi {
         }
     }
 
-    pub async fn get(&self, key: &str, path: &str) -> ProviderApiResponse {
-        self.send(self.http.get(self.url_for(path)).bearer_auth(key)).await
+    pub async fn get(&self, api_key: &str, path: &str) -> ProviderApiResponse {
+        self.send(self.http.get(self.url_for(path)).bearer_auth(api_key)).await
     }
 
     /// Posts a form with an API key. Browser-facing pages accept any key.
-    pub async fn post(&self, key: &str, path: &str, form: &str) -> ProviderApiResponse {
-        let request = self.http.post(self.url_for(path)).bearer_auth(key);
+    pub async fn post(&self, api_key: &str, path: &str, form: &str) -> ProviderApiResponse {
+        let request = self.http.post(self.url_for(path)).bearer_auth(api_key);
         let request = request.header("Content-Type", "application/x-www-form-urlencoded");
         self.send(request.body(form.to_owned())).await
     }

@@ -7,11 +7,11 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use simulator::Account;
 
 use crate::beacon::TestBeacon;
+use crate::machine_share::{MachineShare, SLOT_COUNT};
 use crate::product::DEFAULT_SHARD_COUNT;
-use crate::slot::{MachineShare, SLOT_COUNT};
 
 /// Node ids of a cluster of the default size.
-pub const NODES: [u64; 3] = [1, 2, 3];
+pub const NODE_IDS: [u64; 3] = [1, 2, 3];
 pub(crate) const PROVIDER_ACCOUNT_COUNT: u16 = 4;
 /// Certificate directory, relative to the configuration file.
 pub(crate) const TLS_DIRECTORY: &str = "tls";
@@ -30,16 +30,16 @@ pub enum NodeRole {
 pub struct ClusterSettings {
     pub name: &'static str,
     /// Number of storage nodes, whose ids start at 1. The helper that kills random nodes assumes three.
-    pub nodes: u64,
+    pub storage_node_count: u64,
     /// Number of gateway nodes, whose ids follow those of the storage nodes.
-    pub gateways: u64,
+    pub gateway_count: u64,
     /// Number of replicas per shard (`cluster.replicas`), or `None` for the server's default.
-    pub replicas: Option<u16>,
+    pub replica_count: Option<u16>,
     /// Whether the nodes are assigned round-robin to `zone-0`, `zone-1` and `zone-2`.
     pub has_zones: bool,
     /// Number of shards. If it differs from the default, use [`super::Cluster::shard_of`] to find a product's
     /// shard.
-    pub shards: u16,
+    pub shard_count: u16,
     pub segment_bytes: u32,
     pub snapshot_log_bytes: u32,
     /// Log filter directives added to the defaults, for messages that a test waits for.
@@ -85,11 +85,11 @@ impl Default for ClusterSettings {
         // A log segment is written in full when it is created, so small segments speed up startup.
         ClusterSettings {
             name: "test",
-            nodes: 3,
-            gateways: 0,
-            replicas: None,
+            storage_node_count: 3,
+            gateway_count: 0,
+            replica_count: None,
             has_zones: false,
-            shards: DEFAULT_SHARD_COUNT,
+            shard_count: DEFAULT_SHARD_COUNT,
             segment_bytes: 4 << 20,
             snapshot_log_bytes: 64 << 20,
             extra_log_filter: None,
@@ -140,12 +140,12 @@ impl ClusterSettings {
 
     /// Returns the ids of the cluster's initial nodes, including gateways.
     pub(crate) fn initial_nodes(&self) -> Vec<u64> {
-        Vec::from_iter(1..=self.nodes + self.gateways)
+        Vec::from_iter(1..=self.storage_node_count + self.gateway_count)
     }
 
     /// Returns the role of an initial node. The result does not apply to a node that joined later.
     pub(crate) fn role(&self, node: u64) -> NodeRole {
-        if (self.nodes + 1..=self.nodes + self.gateways).contains(&node) {
+        if (self.storage_node_count + 1..=self.storage_node_count + self.gateway_count).contains(&node) {
             NodeRole::Gateway
         } else {
             NodeRole::Storage
@@ -182,15 +182,17 @@ impl ClusterSettings {
             None => "\n[draw]\nbeacon_urls = []\n".to_owned(),
         };
         let insecure = self.proxy_url.is_some();
-        let nodes: String = nodes.iter().map(|&(node, role)| node_section(self, ports, node, role)).collect();
-        let shards = self.shards;
-        let replicas = self.replicas.map(|replicas| format!("replicas = {replicas}\n")).unwrap_or_default();
+        let node_sections: String =
+            nodes.iter().map(|&(node, role)| node_section(self, ports, node, role)).collect();
+        let shard_count = self.shard_count;
+        let replicas =
+            self.replica_count.map(|replicas| format!("replicas = {replicas}\n")).unwrap_or_default();
         format!(
-            "[cluster]\nname = \"{name}\"\ninsecure = {insecure}\nshards = {shards}\n{replicas}\n\
+            "[cluster]\nname = \"{name}\"\ninsecure = {insecure}\nshards = {shard_count}\n{replicas}\n\
              [storage]\ndata = \"nodes\"\nsegment_bytes = {segment_bytes}\nsnapshot_log_bytes = {snapshot_log_bytes}\n\n\
              [auth]\nbuyers = \"open\"\n\n\
              [auth.tokens]\nservice = [\"{SERVICE_TOKEN}\"]\nadmin = [\"{ADMIN_TOKEN}\"]\n\n\
-             [limits]\nunlimited = [\"127.0.0.0/8\"]\nper_buyer = \"off\"\nsuspicious = \"off\"\n{limits_toml}{tls}{payment}{webhook}{proxy}{draw}{nodes}"
+             [limits]\nunlimited = [\"127.0.0.0/8\"]\nper_buyer = \"off\"\nsuspicious = \"off\"\n{limits_toml}{tls}{payment}{webhook}{proxy}{draw}{node_sections}"
         )
     }
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 /// Path of `nsenter`. It is absolute because nodes run without a `PATH`.
-const NSENTER: &str = "/usr/bin/nsenter";
+const NSENTER_PATH: &str = "/usr/bin/nsenter";
 /// Write sizes for filling the disk: large writes until one fails, then small ones.
 const LARGE_WRITE_BYTES: usize = 64 << 10;
 const SMALL_WRITE_BYTES: usize = 4 << 10;
@@ -41,9 +41,9 @@ impl SmallDisk {
     }
 
     /// Returns the wrapper command that runs a process in the disk's namespaces.
-    pub fn launcher(&self) -> Vec<String> {
+    pub fn wrapper_command(&self) -> Vec<String> {
         let pid = self.namespace_holder.id().to_string();
-        [NSENTER, "--preserve-credentials", "-U", "-m", "-t", &pid, "--"].map(str::to_owned).to_vec()
+        [NSENTER_PATH, "--preserve-credentials", "-U", "-m", "-t", &pid, "--"].map(str::to_owned).to_vec()
     }
 
     /// Fills all remaining space with a filler file.
@@ -57,7 +57,7 @@ impl SmallDisk {
     }
 
     /// Removes the filler file.
-    pub fn free_space(&self) {
+    pub fn remove_filler(&self) {
         std::fs::remove_file(self.filler_path()).expect("file exists");
     }
 

@@ -15,7 +15,7 @@ use crate::environment::scratch_dir;
 
 const TICK_INTERVAL: Duration = Duration::from_millis(50);
 /// Lateness above which a tick counts as a stall. Shorter waits for CPU or disk are normal under load.
-const STALL_MIN: Duration = Duration::from_millis(250);
+const STALL_THRESHOLD: Duration = Duration::from_millis(250);
 
 /// Owns the ticking thread, and stops it on drop.
 #[derive(Debug)]
@@ -43,7 +43,7 @@ impl StallDetector {
         StallDetector { ticker, thread: Some(thread) }
     }
 
-    pub(crate) fn stalled_between(&self, from: Instant, to: Instant) -> Duration {
+    pub(crate) fn stall_time_between(&self, from: Instant, to: Instant) -> Duration {
         let history = self.ticker.history.lock().expect("lock is not poisoned");
         let ongoing = (history.0, to);
         let stalls = history.1.iter().copied().chain([ongoing]).filter(|stall| is_stall(*stall));
@@ -78,7 +78,7 @@ impl Ticker {
 }
 
 fn is_stall((start, end): (Instant, Instant)) -> bool {
-    end.saturating_duration_since(start) > TICK_INTERVAL + STALL_MIN
+    end.saturating_duration_since(start) > TICK_INTERVAL + STALL_THRESHOLD
 }
 
 #[cfg(test)]
@@ -93,7 +93,7 @@ mod tests {
         let history = Mutex::new((at(7_000), stalls));
         let ticker = Arc::new(Ticker { is_stopped: AtomicBool::new(false), history });
         let detector = StallDetector { ticker, thread: None };
-        let stalled = |from: u64, to: u64| detector.stalled_between(at(from), at(to)).as_millis();
+        let stalled = |from: u64, to: u64| detector.stall_time_between(at(from), at(to)).as_millis();
         assert_eq!(stalled(1_100, 5_000), 0);
         assert_eq!(stalled(600, 5_500), 1_000);
         assert_eq!(stalled(0, 7_100), 2_000, "the last tick is recent");

@@ -2,7 +2,7 @@
 //! created before the upgrade, and changed after it with commands that only the current build supports.
 
 use cluster::{
-    Api, ApiRequest, Cluster, ClusterSettings, NODES, Product, ProviderApi, ProviderSimulator, TestCard,
+    Api, ApiRequest, Cluster, ClusterSettings, NODE_IDS, Product, ProviderApi, ProviderSimulator, TestCard,
 };
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -14,13 +14,13 @@ use crate::sale::await_field;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released binary; run `.ci/extended upgrade`"]
-async fn payments_continue_and_new_commands_wait_for_the_last_node() {
+async fn payments_survive_upgrade_and_new_commands_need_all_nodes_upgraded() {
     let mut cluster = Cluster::prepare(ClusterSettings {
         supports_released_binary: true,
         ..ClusterSettings::with_provider()
     });
     let provider = ProviderSimulator::start(&cluster, "").await;
-    NODES.into_iter().for_each(|node| select_build(&mut cluster, node, Build::Released));
+    NODE_IDS.into_iter().for_each(|node| select_build(&mut cluster, node, Build::Released));
     cluster.start_all().await;
     let (api, provider_api) = (&cluster.api.clone(), ProviderApi::new(&cluster));
     api.put_product(&Product { max_per_buyer: 2, ..Product::new("shoe", 10).with_provider_payment() }).await;
@@ -30,19 +30,20 @@ async fn payments_continue_and_new_commands_wait_for_the_last_node() {
     let intent = &provider.ledger()[0];
     let refund = format!("payment_intent={}", intent.id);
     provider_api.post(&intent.secret_key(), "/v1/refunds", &refund).await.assert_ok();
-    let held = create_reservation(api, "holds", "reservations", json!({"quantity": 1})).await;
+    let held_reservation = create_reservation(api, "holds", "reservations", json!({"quantity": 1})).await;
     let passing_reservation = purchase(api, "passes", TestCard::AUTH_SUCCEEDS).await;
     let abandoned_reservation = purchase(api, "abandons", TestCard::AUTH_ABANDONED).await;
     await_field(api, 1, &abandoned_reservation, "/payment/status", "requires_action").await;
     await_field(api, 1, &passing_reservation, "/payment/status", "requires_action").await;
-    let challenged = api.call(1, &ApiRequest::get(&passing_reservation).buyer("passes")).await.body;
+    let reservation_awaiting_3ds =
+        api.call(1, &ApiRequest::get(&passing_reservation).buyer("passes")).await.body;
 
     restart_with_build(&mut cluster, 1, Build::Current).await;
     restart_with_build(&mut cluster, 2, Build::Current).await;
-    let requests = requests_with_new_values(&held, &abandoned_reservation, &order);
+    let requests = requests_for_new_features(&held_reservation, &abandoned_reservation, &order);
     let read_state = async || {
         let mut state = Vec::new();
-        for path in [&held, &abandoned_reservation, &order, "/v1/products/shoe"] {
+        for path in [&held_reservation, &abandoned_reservation, &order, "/v1/products/shoe"] {
             let mut object = record_get(api, 1, path).await.response;
             // Ignore this URL, because it contains an access token that depends on the time of the request.
             object["stream_url"].take();
@@ -62,8 +63,9 @@ async fn payments_continue_and_new_commands_wait_for_the_last_node() {
 
     restart_with_build(&mut cluster, 3, Build::Current).await;
     wait_for_state_machine_upgrade(&cluster).await;
-    let challenge = json_str(&challenged["payment"]["next_action"]["redirect_to_url"]["url"]);
-    provider_api.post("", challenge, "outcome=succeed").await;
+    let three_d_secure_url =
+        json_str(&reservation_awaiting_3ds["payment"]["next_action"]["redirect_to_url"]["url"]);
+    provider_api.post("", three_d_secure_url, "outcome=succeed").await;
     await_captured_order(api, &passing_reservation).await;
     // The upgraded cluster polls the provider's events, and so finds the earlier refund without the `/sync`
     // request that is sent below.
@@ -74,13 +76,13 @@ async fn payments_continue_and_new_commands_wait_for_the_last_node() {
         assert!(response.is_success() && !response.is_replay, "{request:?}: {response:?}");
     }
     await_field(api, 1, &abandoned_reservation, "/status", "held").await;
-    await_captured_order(api, &held).await;
-    cli::run(&cluster, "audit").await;
-    cli::run(&cluster, "reconcile --config cluster.toml").await;
+    await_captured_order(api, &held_reservation).await;
+    cli::run_cli(&cluster, "audit").await;
+    cli::run_cli(&cluster, "reconcile --config cluster.toml").await;
 }
 
 /// Returns one request for each checkout feature that works only after all nodes are upgraded.
-fn requests_with_new_values(held: &str, challenged: &str, order: &str) -> [ApiRequest; 7] {
+fn requests_for_new_features(held_path: &str, awaiting_3ds_path: &str, order_path: &str) -> [ApiRequest; 7] {
     let put_product = |field: &str, value: Value| {
         let mut product = Product::new(field, 1).to_json();
         product[field] = value;
@@ -89,11 +91,13 @@ fn requests_with_new_values(held: &str, challenged: &str, order: &str) -> [ApiRe
     let payment =
         json!({"payment_method": TestCard::GOOD.payment_method, "receipt_email": "ann@shop.example"});
     [
-        ApiRequest::new(Method::PATCH, held).body(json!({"quantity": 2})),
-        ApiRequest::post(format!("{held}/payment")).buyer("holds").idempotency_key("pay").body(payment),
-        ApiRequest::new(Method::DELETE, format!("{challenged}/payment")),
-        ApiRequest::post(format!("{order}/returns")).idempotency_key("return").body(json!({"quantity": 1})),
-        ApiRequest::post(format!("{order}/sync")),
+        ApiRequest::new(Method::PATCH, held_path).body(json!({"quantity": 2})),
+        ApiRequest::post(format!("{held_path}/payment")).buyer("holds").idempotency_key("pay").body(payment),
+        ApiRequest::new(Method::DELETE, format!("{awaiting_3ds_path}/payment")),
+        ApiRequest::post(format!("{order_path}/returns"))
+            .idempotency_key("return")
+            .body(json!({"quantity": 1})),
+        ApiRequest::post(format!("{order_path}/sync")),
         put_product("require_charges", json!(true)),
         put_product("hold_seconds", json!(14 * 86_400)),
     ]
@@ -102,7 +106,7 @@ fn requests_with_new_values(held: &str, challenged: &str, order: &str) -> [ApiRe
 /// Checks that the current CLI accepts the released server's responses, which lack the fields added since.
 async fn verify_cli_reads(cluster: &Cluster, order: &str) {
     let id = order.trim_start_matches("/v1/orders/");
-    cli::run(cluster, &format!("order refund {id} --amount 100")).await;
+    cli::run_cli(cluster, &format!("order refund {id} --amount 100")).await;
     await_field(&cluster.api, 1, order, "/status", "partially_refunded").await;
     for (args, expected) in [
         (&*format!("order show {id}"), "1.00 USD"),
@@ -111,7 +115,7 @@ async fn verify_cli_reads(cluster: &Cluster, order: &str) {
         ("audit", "audit passed"),
         ("reconcile --config cluster.toml", "no differences: 1 orders"),
     ] {
-        let output = cli::run(cluster, args).await;
+        let output = cli::run_cli(cluster, args).await;
         assert!(output.contains(expected), "{args}: {output}");
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cluster::invariants::{clean_audit, wait_until_caught_up};
 use cluster::{
-    ApiRequest, ApiResponse, Cluster, ClusterSettings, NODES, Product, assert_no_violations, shard_of,
+    ApiRequest, ApiResponse, Cluster, ClusterSettings, NODE_IDS, Product, assert_no_violations, shard_of,
     wait_until_empty,
 };
 use serde_json::{Value, json};
@@ -22,7 +22,7 @@ impl BackdatedSale {
     pub(crate) fn prepare(settings: ClusterSettings) -> BackdatedSale {
         let mut cluster = Cluster::prepare(settings);
         cluster.set_env("FLASHSALE__HISTORY__ARCHIVE_AFTER", "0s");
-        NODES.into_iter().for_each(|node| cluster.install_clock(node).set_offset_ms(-TWO_DAYS_MS));
+        NODE_IDS.into_iter().for_each(|node| cluster.install_clock(node).set_offset_ms(-TWO_DAYS_MS));
         BackdatedSale { cluster }
     }
 
@@ -66,7 +66,8 @@ impl BackdatedSale {
     pub(crate) async fn buy(&self, product: &str, buyer: &str, key: &str) -> String {
         let held = self.reserve(product, buyer, key).await;
         assert_eq!(held.status, 201, "{held:?}");
-        let payment = json!({ "payment_reference": key, "amount": cluster::PRICE, "currency": "usd" });
+        let payment =
+            json!({ "payment_reference": key, "amount": cluster::UNIT_PRICE_CENTS, "currency": "usd" });
         self.send_expecting_success(&cluster::confirm_request(held.str_field("id"), buyer).body(payment))
             .await;
         let paid = self.get(&format!("/v1/reservations/{}", held.str_field("id"))).await;
@@ -75,7 +76,7 @@ impl BackdatedSale {
 
     /// Archives `products`, restarts the cluster with its clocks two days later, and waits until the archive
     /// files contain `orders` orders.
-    pub(crate) async fn archive_and_advance_clocks(&mut self, products: &[&str], orders: u64) {
+    pub(crate) async fn archive_and_advance_clocks(&mut self, products: &[&str], order_count: u64) {
         for product in products {
             self.send_expecting_success(
                 &ApiRequest::post(format!("/v1/products/{product}/archive"))
@@ -84,10 +85,10 @@ impl BackdatedSale {
             )
             .await;
         }
-        self.cluster.kill(&NODES);
-        NODES.into_iter().for_each(|node| self.cluster.clock(node).set_offset_ms(0));
+        self.cluster.kill(&NODE_IDS);
+        NODE_IDS.into_iter().for_each(|node| self.cluster.clock(node).set_offset_ms(0));
         self.cluster.start_all().await;
-        self.wait_for_metric("flashsale_archive_orders", orders).await;
+        self.wait_for_metric("flashsale_archive_orders", order_count).await;
     }
 
     /// Waits until the sum of a gauge over the shards is `expected` on every running node.

@@ -3,7 +3,7 @@
 use std::future::ready;
 use std::time::{Duration, SystemTime};
 
-use cluster::{ApiRequest, ClusterSettings, NODES, wait_until, wait_until_empty};
+use cluster::{ApiRequest, ClusterSettings, NODE_IDS, wait_until, wait_until_empty};
 use serde_json::{Value, json};
 
 use super::backdated_sale::{BackdatedSale, TIMEOUT, files_under};
@@ -30,20 +30,20 @@ async fn erased_buyer_is_removed_from_reads_files_and_snapshots() {
     let mut orders = sale.all_orders(1).await;
     for dir in ["archive", "snapshots"] {
         wait_until(&format!("{dir} has the buyer"), TIMEOUT, || {
-            ready(files_with_buyer(&sale, dir).len() >= NODES.len())
+            ready(files_with_buyer(&sale, dir).len() >= NODE_IDS.len())
         })
         .await;
     }
     assert!(event_feed_text(&sale, 1).await.contains(BUYER));
 
-    sale.cluster.run_cli(&NODES, "buyer erase bob").await.assert_fails(1, "running sale");
+    sale.cluster.run_cli(&NODE_IDS, "buyer erase bob").await.assert_fails(1, "running sale");
     for _repeat in 0..2 {
-        sale.cluster.run_cli(&NODES, &format!("buyer erase {BUYER}")).await.assert_success();
+        sale.cluster.run_cli(&NODE_IDS, &format!("buyer erase {BUYER}")).await.assert_success();
     }
     for order in orders.iter_mut().filter(|order| order["buyer_id"] == BUYER) {
         (order["buyer_id"], order["metadata"]) = (json!("[erased]"), json!({}));
     }
-    for node in NODES {
+    for node in NODE_IDS {
         assert_eq!(sale.all_orders(node).await, orders, "only the id and metadata change");
         assert_eq!(
             sale.list_all_pages(node, &ApiRequest::get("/v1/orders").buyer(BUYER)).await,
@@ -58,7 +58,7 @@ async fn erased_buyer_is_removed_from_reads_files_and_snapshots() {
     }
     sale.assert_clean_audit().await;
 
-    sale.cluster.kill(&NODES);
+    sale.cluster.kill(&NODE_IDS);
     sale.cluster.start_all().await;
     assert_eq!(sale.all_orders(2).await, orders);
     assert!(!event_feed_text(&sale, 2).await.contains(BUYER));
@@ -74,7 +74,7 @@ async fn event_feed_text(sale: &BackdatedSale, node: u64) -> String {
 /// Returns the files that contain the buyer's id, under `dir` in the data directory of any node.
 fn files_with_buyer(sale: &BackdatedSale, dir: &str) -> Vec<String> {
     let has_buyer = |bytes: Vec<u8>| bytes.windows(BUYER.len()).any(|window| window == BUYER.as_bytes());
-    let files = NODES.into_iter().flat_map(|node| files_under(&sale.cluster.data_dir(node).join(dir)));
+    let files = NODE_IDS.into_iter().flat_map(|node| files_under(&sale.cluster.data_dir(node).join(dir)));
     files
         .filter(|path| std::fs::read(path).is_ok_and(has_buyer))
         .map(|path| path.display().to_string())

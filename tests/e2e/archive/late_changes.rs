@@ -1,14 +1,14 @@
 //! Tests refunds and disputes of orders that are already archived.
 
 use cluster::{
-    ApiRequest, ClusterSettings, NODES, Order, ProviderApi, ProviderSimulator, TestCard, wait_until_some,
+    ApiRequest, ClusterSettings, NODE_IDS, Order, ProviderApi, ProviderSimulator, TestCard, wait_until_some,
 };
 use serde_json::{Value, json};
 
 use super::backdated_sale::{BackdatedSale, TIMEOUT, id_of};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn late_refunds_and_disputes_restore_their_orders() {
+async fn refunds_and_disputes_bring_orders_back_from_the_archive() {
     let mut sale = BackdatedSale::prepare(ClusterSettings::with_provider());
     let provider = ProviderSimulator::start(&sale.cluster, "").await;
     sale.cluster.start_all().await;
@@ -19,7 +19,7 @@ async fn late_refunds_and_disputes_restore_their_orders() {
             .try_into()
             .unwrap_or_else(|_| panic!("four orders"));
     sale.archive_and_advance_clocks(&["shoe"], 4).await;
-    sale.cluster.run_cli(&NODES, "reconcile --config cluster.toml").await.assert_success();
+    sale.cluster.run_cli(&NODE_IDS, "reconcile --config cluster.toml").await.assert_success();
 
     // Send without retries: refunding an archived order must succeed on the first request.
     let request = cluster::refund_request(&refunded.id, "late", json!({ "amount": 300 }));
@@ -44,7 +44,7 @@ async fn late_refunds_and_disputes_restore_their_orders() {
     sale.wait_for_metric("flashsale_archive_orders", 1).await;
     assert_eq!(sale.all_orders(3).await.len(), 4);
     sale.assert_clean_audit().await;
-    sale.cluster.run_cli(&NODES, "reconcile --config cluster.toml").await.assert_success();
+    sale.cluster.run_cli(&NODE_IDS, "reconcile --config cluster.toml").await.assert_success();
 }
 
 async fn buy_with_card(sale: &BackdatedSale, buyer: &str) -> Order {

@@ -1,14 +1,14 @@
 //! Tests that reads, lists, exports and purchase limits give the same results after orders are archived.
 
 use cluster::invariants::wait_until_caught_up;
-use cluster::{ApiRequest, ClusterSettings, NODES, list_orders};
+use cluster::{ApiRequest, ClusterSettings, NODE_IDS, list_orders};
 use futures_util::{StreamExt, stream};
 use serde_json::{Value, json};
 
 use super::backdated_sale::{BackdatedSale, id_of};
 
 #[tokio::test]
-async fn archived_orders_read_as_before() {
+async fn order_reads_are_unchanged_by_archiving() {
     let mut sale = BackdatedSale::start(ClusterSettings::light_load()).await;
     // Interleave the orders of four products. The first three will be archived, each in its own file. The
     // fourth stays on sale.
@@ -20,31 +20,31 @@ async fn archived_orders_read_as_before() {
     for (number, buyer) in ["ann", "bob", "ann", "cy", "ann"].into_iter().cycle().take(16).enumerate() {
         orders.push(sale.buy(products[number % 4], buyer, &number.to_string()).await);
     }
-    let older = sale
+    let older_refund = sale
         .send_expecting_success(&cluster::refund_request(&orders[0], "first", json!({ "amount": 100 })))
         .await;
-    let newer = sale
+    let newer_refund = sale
         .send_expecting_success(&cluster::refund_request(&orders[0], "second", json!({ "amount": 200 })))
         .await;
-    let reads = [
+    let read_paths = [
         format!("/v1/orders/{}", orders[0]),
         format!("/v1/orders/{}/refunds", orders[0]),
         format!("/v1/orders/{}/refunds?limit=1", orders[0]),
-        format!("/v1/orders/{}/refunds?after={}", orders[0], id_of(&newer)),
-        format!("/v1/refunds/{}", id_of(&older)),
+        format!("/v1/orders/{}/refunds?after={}", orders[0], id_of(&newer_refund)),
+        format!("/v1/refunds/{}", id_of(&older_refund)),
     ];
-    let before = read_everything(&sale, 1, &reads).await;
+    let before = read_lists_and_paths(&sale, 1, &read_paths).await;
     assert_eq!(before[0].as_array().map(Vec::len), Some(16));
-    let export = sale.cluster.run_cli(&NODES, "order export").await.stdout;
+    let export = sale.cluster.run_cli(&NODE_IDS, "order export").await.stdout;
     assert_eq!(export.lines().count(), 17, "{export}");
 
     sale.archive_and_advance_clocks(&products[..3], 12).await;
-    for node in NODES {
-        assert_eq!(read_everything(&sale, node, &reads).await, before, "node {node}");
+    for node in NODE_IDS {
+        assert_eq!(read_lists_and_paths(&sale, node, &read_paths).await, before, "node {node}");
     }
-    assert_eq!(sale.cluster.run_cli(&NODES, "order export").await.stdout, export);
-    assert_eq!(sale.send(&ApiRequest::get(&reads[0]).buyer("ann")).await.status, 200);
-    assert_eq!(sale.send(&ApiRequest::get(&reads[0]).buyer("bob")).await.status, 404);
+    assert_eq!(sale.cluster.run_cli(&NODE_IDS, "order export").await.stdout, export);
+    assert_eq!(sale.send(&ApiRequest::get(&read_paths[0]).buyer("ann")).await.status, 200);
+    assert_eq!(sale.send(&ApiRequest::get(&read_paths[0]).buyer("bob")).await.status, 404);
     // Build an unknown id that the archive's index cannot tell from a real id. The index stores only part of
     // each id, and the two ids differ in another part.
     let (head, tail) = orders[0].split_at(24);
@@ -66,7 +66,7 @@ async fn archived_orders_read_as_before() {
     assert_eq!(Vec::from_iter(rest["data"].as_array().expect("JSON array").iter().map(id_of)), ids[6..]);
 }
 
-async fn read_everything(sale: &BackdatedSale, node: u64, reads: &[String]) -> Vec<Value> {
+async fn read_lists_and_paths(sale: &BackdatedSale, node: u64, read_paths: &[String]) -> Vec<Value> {
     let lists = [
         ApiRequest::get("/v1/orders").with_admin_token(),
         ApiRequest::get("/v1/orders").buyer("ann"),
@@ -82,35 +82,36 @@ async fn read_everything(sale: &BackdatedSale, node: u64, reads: &[String]) -> V
         assert!(!orders.is_empty(), "{list:?}");
         results.push(orders.into());
     }
-    for path in reads {
+    for path in read_paths {
         results.push(sale.read_from(node, &ApiRequest::get(path).with_admin_token()).await);
     }
     results
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn sale_with_several_files_lists_as_before() {
-    const ORDERS: u64 = engine::limits::ARCHIVE_FILE_ORDERS_MAX as u64 + 50;
+async fn order_list_is_unchanged_when_archived_into_several_files() {
+    const ORDER_COUNT: u64 = engine::limits::ARCHIVE_FILE_ORDERS_MAX as u64 + 50;
     let mut sale = BackdatedSale::start(ClusterSettings::default()).await;
-    let free = json!({ "stock": ORDERS, "payment": "none", "price": { "amount": 0, "currency": "usd" } });
-    sale.put_product("ticket", free).await;
+    let free_product =
+        json!({ "stock": ORDER_COUNT, "payment": "none", "price": { "amount": 0, "currency": "usd" } });
+    sale.put_product("ticket", free_product).await;
     // Concurrent requests are committed together, so many orders get the same creation time.
     let buy = async |number: u64| {
         let request = ApiRequest::post("/v1/products/ticket/purchases").buyer(format!("buyer-{number}"));
         sale.send_expecting_success(&request.idempotency_key("buy").body(json!({ "quantity": 1 }))).await;
     };
-    stream::iter(0..ORDERS).for_each_concurrent(50, buy).await;
+    stream::iter(0..ORDER_COUNT).for_each_concurrent(50, buy).await;
     wait_until_caught_up(&sale.cluster).await;
-    let before = list_ids(&sale).await;
-    assert_eq!(before.len() as u64, ORDERS);
+    let before = list_order_ids(&sale).await;
+    assert_eq!(before.len() as u64, ORDER_COUNT);
 
-    sale.archive_and_advance_clocks(&["ticket"], ORDERS).await;
+    sale.archive_and_advance_clocks(&["ticket"], ORDER_COUNT).await;
     assert_eq!(sale.archive_files(1, "ticket").len(), 2);
-    assert!(list_ids(&sale).await == before, "the list changed");
+    assert!(list_order_ids(&sale).await == before, "the list changed");
     assert_eq!(sale.list_all_pages(2, &ApiRequest::get("/v1/orders").buyer("buyer-7")).await.len(), 1);
 }
 
-async fn list_ids(sale: &BackdatedSale) -> Vec<String> {
+async fn list_order_ids(sale: &BackdatedSale) -> Vec<String> {
     let orders = list_orders(&sale.cluster.api, 1, "ticket").await.expect("the node responds");
     orders.into_iter().map(|order| order.id).collect()
 }

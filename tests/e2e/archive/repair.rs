@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use cluster::{ApiRequest, ClusterSettings, NODES, wait_until};
+use cluster::{ApiRequest, ClusterSettings, NODE_IDS, wait_until};
 use serde_json::{Value, json};
 
 use super::backdated_sale::{BackdatedSale, TIMEOUT, id_of};
@@ -44,7 +44,7 @@ fn corrupt_last_byte(path: &Path) -> Vec<u8> {
 #[tokio::test]
 async fn restart_rebuilds_a_deleted_or_damaged_index() {
     let (mut sale, orders) = start_archived_sale(ClusterSettings::light_load()).await;
-    sale.cluster.kill(&NODES);
+    sale.cluster.kill(&NODE_IDS);
     let [deleted, damaged] = [1, 2].map(|node| sale.cluster.data_dir(node).join("archive/index.redb"));
     std::fs::remove_file(deleted).expect("the index exists");
     let mut bytes = std::fs::read(&damaged).expect("the index exists");
@@ -52,16 +52,16 @@ async fn restart_rebuilds_a_deleted_or_damaged_index() {
     bytes.iter_mut().skip(4_096 + 20).step_by(4_096).for_each(|byte| *byte ^= 0x10);
     std::fs::write(&damaged, bytes).expect("the index is writable");
     sale.cluster.start_all().await;
-    for node in NODES {
+    for node in NODE_IDS {
         assert_serves_orders(&sale, node, &orders).await;
     }
-    let rebuilds =
-        NODES.map(|node| sale.cluster.node(node).count_in_log("rebuilding the damaged archive index"));
-    assert_eq!(rebuilds, [0, 1, 0]);
+    let rebuild_counts =
+        NODE_IDS.map(|node| sale.cluster.node(node).count_in_log("rebuilding the damaged archive index"));
+    assert_eq!(rebuild_counts, [0, 1, 0]);
 }
 
 #[tokio::test]
-async fn damaged_or_deleted_file_is_fetched_again() {
+async fn damaged_or_deleted_archive_file_is_fetched_from_a_peer() {
     let (sale, orders) = start_archived_sale(ClusterSettings::light_load()).await;
     let [damaged, deleted] = [1, 2].map(|node| sale.archive_files(node, "shoe").remove(0));
     let original = corrupt_last_byte(&damaged);
@@ -73,12 +73,12 @@ async fn damaged_or_deleted_file_is_fetched_again() {
 }
 
 #[tokio::test]
-async fn order_without_a_good_copy_is_unavailable_until_one_is_put_back() {
+async fn archived_order_is_unavailable_until_an_intact_file_is_restored() {
     let (sale, orders) = start_archived_sale(ClusterSettings::light_load()).await;
-    let paths = NODES.map(|node| sale.archive_files(node, "shoe").remove(0));
+    let paths = NODE_IDS.map(|node| sale.archive_files(node, "shoe").remove(0));
     let [original, ..] = paths.each_ref().map(|path| corrupt_last_byte(path));
     let request = ApiRequest::get(format!("/v1/orders/{}", id_of(&orders[2]))).with_admin_token();
-    let reads = NODES.map(|node| sale.cluster.api.client.send(node, &request));
+    let reads = NODE_IDS.map(|node| sale.cluster.api.client.send(node, &request));
     for response in futures_util::future::join_all(reads).await.into_iter().flatten() {
         assert_eq!(response.status, 503, "{response:?}");
     }
@@ -113,8 +113,8 @@ async fn replacement_node_copies_the_archive() {
         sale.cluster.api.client.send(4, &health_check).await.is_ok()
     })
     .await;
-    let replace = format!("cluster replace --old 2 --new 4 --peer {}", sale.cluster.ports.peer(4));
-    sale.cluster.run_cli(&[1, 3], &replace).await.assert_success();
+    let replace_command = format!("cluster replace --old 2 --new 4 --peer {}", sale.cluster.ports.peer(4));
+    sale.cluster.run_cli(&[1, 3], &replace_command).await.assert_success();
     assert_eq!(sale.archive_files(4, "shoe").len(), 1, "a node has the files before it votes");
     assert_serves_orders(&sale, 4, &orders).await;
 }

@@ -21,13 +21,13 @@ async fn restore(cluster: &Cluster, config: &str) -> CliOutput {
 /// Sends a request to the waiting-room queue of `coat` for each of three buyers, and returns each buyer's
 /// status and position.
 async fn request_queue_entries(cluster: &Cluster, node: u64, method: Method) -> Value {
-    let mut places = Vec::new();
+    let mut entries = Vec::new();
     for buyer in ["alice", "bob", "carol"] {
         let request = ApiRequest::new(method.clone(), "/v1/groups/coat/queue").buyer(buyer);
-        let place = cluster.api.call(node, &request).await.body;
-        places.push(json!([place["status"], place["position"]]));
+        let entry = cluster.api.call(node, &request).await.body;
+        entries.push(json!([entry["status"], entry["position"]]));
     }
-    places.into()
+    entries.into()
 }
 
 /// Asserts that only the owner has access to `dir`.
@@ -62,7 +62,7 @@ async fn backup_under_load_restores_all_acknowledged_writes() {
     // This early backup leaves every shard with an outdated snapshot, which the later backup must not reuse.
     cluster.run_cli(&[2, 1, 3], "backup --out early").await.assert_success();
     let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
-    load.wait_for_total_grants(STOCK + 20).await;
+    load.wait_for_total_reserved_units(STOCK + 20).await;
     let records = load.stop().await;
     cluster.api.put_product(&Product::new("coat", STOCK)).await;
     let queue = json!({ "mode": "queue", "max_active": 1, "admission_seconds": 3_600 });
@@ -71,10 +71,10 @@ async fn backup_under_load_restores_all_acknowledged_writes() {
     request_queue_entries(&cluster, 1, Method::POST).await;
 
     let load = BuyerLoad::start(&cluster, Product::new("boot", 10_000), LoadProfile::default()).await;
-    load.wait_for_grants(20).await;
+    load.wait_for_reserved_units(20).await;
     let backup_dir = cluster.file_path("backup");
     cluster.run_cli(&[2, 1, 3], "backup --out backup").await.assert_success();
-    load.wait_for_grants(20).await;
+    load.wait_for_reserved_units(20).await;
     load.stop().await;
     assert_private(&backup_dir);
     assert_private(&cluster.data_dir(1));
@@ -99,17 +99,17 @@ async fn backup_under_load_restores_all_acknowledged_writes() {
     }
     cluster.wait_until_ready().await;
     check_all_invariants(&cluster, &records).await;
-    let places = request_queue_entries(&cluster, 4, Method::GET).await;
-    assert_eq!(places, json!([["admitted", null], ["waiting", 1], ["waiting", 2]]));
+    let queue_entries = request_queue_entries(&cluster, 4, Method::GET).await;
+    assert_eq!(queue_entries, json!([["admitted", null], ["waiting", 1], ["waiting", 2]]));
     let load = BuyerLoad::start(&cluster, Product::new("hat", STOCK), LoadProfile::default()).await;
-    load.wait_for_grants(40).await;
+    load.wait_for_reserved_units(40).await;
     // The restored cluster survives a restart of all nodes, because its own log continues from the backup.
     cluster.kill(&[4, 5, 6]);
     for node in [4, 5, 6] {
         cluster.start_node_with_config(node, &restored);
     }
     cluster.wait_until_ready().await;
-    load.wait_for_grants(20).await;
+    load.wait_for_reserved_units(20).await;
     let later_records = load.stop().await;
     check_cluster_state(&cluster, &later_records).await;
 

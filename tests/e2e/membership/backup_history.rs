@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::StatusCode;
 use axum::{Json, Router};
-use cluster::{ApiRequest, Cluster, ClusterSettings, NODES, shard_of, wait_until};
+use cluster::{ApiRequest, Cluster, ClusterSettings, NODE_IDS, shard_of, wait_until};
 use serde_json::{Value, json};
 
 use crate::archive::backdated_sale::{BackdatedSale, TIMEOUT, files_under, id_of};
@@ -116,7 +116,7 @@ async fn restored_cluster_has_pending_events_and_archived_orders_but_no_erased_b
         &ApiRequest::post(format!("/v1/buyers/{ERASED_BUYER}/erase")).with_admin_token(),
     )
     .await;
-    let printed = sale.cluster.run_cli(&NODES, "backup --out backup --json").await.json();
+    let printed = sale.cluster.run_cli(&NODE_IDS, "backup --out backup --json").await.json();
     assert_eq!(printed["manifest"]["format"], 2);
     for path in files_under(&sale.cluster.file_path("backup")) {
         let bytes = std::fs::read(&path).expect("file is readable");
@@ -135,7 +135,7 @@ async fn restored_cluster_has_pending_events_and_archived_orders_but_no_erased_b
     restore_and_start(&mut sale.cluster).await;
     assert!(read_event_feed(&sale).await == events, "the feed differs");
     assert_eq!(receiver.receive_all(&events).await, 0);
-    for node in NODES {
+    for node in NODE_IDS {
         assert_eq!(sale.all_orders(node).await, orders);
     }
     sale.send_expecting_success(&cluster::refund_request(&archived_order, "late", json!({ "amount": 300 })))
@@ -167,7 +167,7 @@ async fn check_download_errors(sale: &BackdatedSale) {
 
 /// Checks that restoring a damaged or incomplete backup fails and creates nothing.
 async fn check_damaged_backup(cluster: &Cluster) {
-    cluster.write_other_cluster_config("damaged", &NODES, false);
+    cluster.write_other_cluster_config("damaged", &NODE_IDS, false);
     let assert_refused = async |expected: &[&str]| {
         cluster
             .run_cli(&[], "restore --from backup --config damaged.toml")
@@ -212,7 +212,8 @@ async fn check_damaged_backup(cluster: &Cluster) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn events_lost_before_backup_are_reported_missed_after_restore() {
     let (receiver, url) = WebhookReceiver::start().await;
-    let settings = ClusterSettings { nodes: 1, webhook_url: Some(url), ..ClusterSettings::light_load() };
+    let settings =
+        ClusterSettings { storage_node_count: 1, webhook_url: Some(url), ..ClusterSettings::light_load() };
     let mut sale = BackdatedSale { cluster: Cluster::start(settings).await };
     sale.put_product("shoe", json!({})).await;
     let mut event_counts = Vec::new();

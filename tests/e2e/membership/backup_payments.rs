@@ -9,7 +9,7 @@ use cluster::{LedgerIntent, ProviderApi, wait_until};
 
 use crate::membership::cluster_loss::{
     COMPLETED_PAYMENTS, ClusterLossScenario, IN_FLIGHT_PAYMENTS, LOST_AUTHORIZED_PAYMENTS,
-    LOST_CAPTURED_PAYMENTS, NEW_NODES, PAYMENT_AFTER_BACKUP, PAYMENT_TIMEOUT, pay,
+    LOST_CAPTURED_PAYMENTS, NEW_NODE_IDS, PAYMENT_AFTER_BACKUP, PAYMENT_TIMEOUT, pay,
 };
 
 /// Delay before the restore, in milliseconds. It exceeds every hold duration and payment deadline.
@@ -32,7 +32,7 @@ async fn immediate_restore_completes_inflight_payments() {
     records.extend(retrying.await.expect("buyer task does not panic"));
     let unpaid = records
         .iter()
-        .filter(|record| record.reservation() != Some(&scenario.hold) && record.order().is_none());
+        .filter(|record| record.reservation() != Some(&scenario.hold_id) && record.order().is_none());
     let unpaid: Vec<_> = unpaid.map(|record| format!("buyer paid but has no order: {record:?}")).collect();
     scenario.provider.assert_no_violations(&unpaid);
     scenario.wait_until_idle().await;
@@ -83,7 +83,7 @@ async fn check_charges(
     order_count: usize,
 ) {
     let mut listed = Vec::new();
-    for node in NEW_NODES {
+    for node in NEW_NODE_IDS {
         listed.push(scenario.wait_for_orders(node, order_count).await);
     }
     // Read the provider's ledger last. `wait_for_orders` waits for payments to be captured, so a ledger read
@@ -100,8 +100,8 @@ async fn check_charges(
 /// hold that still exists is paid again with the same card, which causes no second charge. Payments without a
 /// reservation are cancelled or refunded at the provider.
 async fn resolve_manually(scenario: &ClusterLossScenario) {
-    let ClusterLossScenario { cluster, provider, hold, payer, .. } = scenario;
-    let paid = pay(cluster, payer, hold).await;
+    let ClusterLossScenario { cluster, provider, hold_id, payer, .. } = scenario;
+    let paid = pay(cluster, payer, hold_id).await;
     assert_eq!(paid["status"], "paid", "{paid}");
     let provider_api = ProviderApi::new(cluster);
     for intent in provider.ledger() {
@@ -125,7 +125,7 @@ async fn resolve_manually(scenario: &ClusterLossScenario) {
     scenario.wait_until_idle().await;
     let ledger = provider.ledger();
     let hold_intents: Vec<&LedgerIntent> =
-        ledger.iter().filter(|intent| intent.reservation == *hold).collect();
+        ledger.iter().filter(|intent| intent.reservation == *hold_id).collect();
     assert!(
         matches!(hold_intents[..], [intent] if intent.charge_count == 1 && intent.net_captured() > 0),
         "expected exactly one charge: {hold_intents:?}"

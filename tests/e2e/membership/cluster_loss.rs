@@ -15,8 +15,8 @@ use tokio::task::JoinHandle;
 
 const PRODUCT: &str = "shoe";
 const STOCK: u64 = 60;
-const OLD_NODES: [u64; 3] = [1, 2, 3];
-pub(crate) const NEW_NODES: [u64; 3] = [4, 5, 6];
+const OLD_NODE_IDS: [u64; 3] = [1, 2, 3];
+pub(crate) const NEW_NODE_IDS: [u64; 3] = [4, 5, 6];
 
 /// Payments are identified by their sequence numbers at the provider:
 ///
@@ -47,17 +47,21 @@ const REFUND_AMOUNT: i64 = 300;
 /// turn: after its intent is created, after it is authorized, or before it is captured.
 fn fault_script() -> String {
     let steps = [("delay_after", "create"), ("delay_after", "confirm"), ("delay_before", "capture")];
-    let delay_fault = |order: u64, (kind, step): (&str, &str), delay: Duration| {
+    let delay_fault = |payment_number: u64, (kind, step): (&str, &str), delay: Duration| {
         let ms = delay.as_millis();
         format!(
-            "[[fault]]\nkind = \"{kind}\"\nstep = \"{step}\"\norder = {order}\ntimes = 1\nmilliseconds = {ms}\n"
+            "[[fault]]\nkind = \"{kind}\"\nstep = \"{step}\"\norder = {payment_number}\ntimes = 1\nmilliseconds = {ms}\n"
         )
     };
     let in_flight = IN_FLIGHT_PAYMENTS.zip(steps.into_iter().cycle());
-    let in_flight = in_flight
-        .map(|(order, step)| delay_fault(order, step, if order % 2 == 0 { SHORT_DELAY } else { LONG_DELAY }));
+    let in_flight = in_flight.map(|(payment_number, step)| {
+        delay_fault(payment_number, step, if payment_number % 2 == 0 { SHORT_DELAY } else { LONG_DELAY })
+    });
     in_flight
-        .chain(LOST_AUTHORIZED_PAYMENTS.map(|order| delay_fault(order, steps[1], DELAY_BEYOND_TEST_END)))
+        .chain(
+            LOST_AUTHORIZED_PAYMENTS
+                .map(|payment_number| delay_fault(payment_number, steps[1], DELAY_BEYOND_TEST_END)),
+        )
         .collect()
 }
 
@@ -71,7 +75,7 @@ pub(crate) struct ClusterLossScenario {
     /// The buyers whose payments were in flight during the backup. They keep retrying.
     pub(crate) in_flight_buyers: JoinHandle<Vec<AttemptRecord>>,
     /// The id of the reservation that `payer` made before the backup and paid after it.
-    pub(crate) hold: String,
+    pub(crate) hold_id: String,
     pub(crate) payer: Customer,
     /// An order that was partially refunded after the backup.
     refunded_order: Order,
@@ -80,8 +84,10 @@ pub(crate) struct ClusterLossScenario {
 impl ClusterLossScenario {
     /// Runs the scenario up to the loss of all nodes.
     pub(crate) async fn run() -> ClusterLossScenario {
-        let mut cluster =
-            Cluster::prepare(ClusterSettings { spare_nodes: &NEW_NODES, ..ClusterSettings::with_provider() });
+        let mut cluster = Cluster::prepare(ClusterSettings {
+            spare_nodes: &NEW_NODE_IDS,
+            ..ClusterSettings::with_provider()
+        });
         let provider = ProviderSimulator::start(&cluster, &fault_script()).await;
         cluster.start_all().await;
         cluster.api.put_product(&Product::new(PRODUCT, STOCK).with_provider_payment()).await;
@@ -89,22 +95,22 @@ impl ClusterLossScenario {
         let mut records = pay_in_sequence(&checkout, COMPLETED_PAYMENTS).await;
         let payer = Customer::new(PRODUCT, 100, &[]);
         records.push(checkout.run(&payer, 100).await);
-        let hold =
+        let hold_id =
             records.last().and_then(AttemptRecord::reservation).expect("reservation is granted").to_owned();
         wait_for_captures(&cluster, &provider, COMPLETED_PAYMENTS.count()).await;
         let in_flight_buyers = spawn_payments(&checkout, IN_FLIGHT_PAYMENTS);
         back_up(&cluster, &provider).await;
-        let refunded_order = run_after_backup(&cluster, &provider, &checkout, &payer, &hold).await;
+        let refunded_order = run_after_backup(&cluster, &provider, &checkout, &payer, &hold_id).await;
         kill_cluster(&mut cluster, &provider, &checkout).await;
-        ClusterLossScenario { cluster, provider, records, in_flight_buyers, hold, payer, refunded_order }
+        ClusterLossScenario { cluster, provider, records, in_flight_buyers, hold_id, payer, refunded_order }
     }
 
     /// Restores the backup onto new nodes whose clocks are `ahead_ms` ahead.
     pub(crate) async fn restore(&mut self, ahead_ms: i64) {
         let cluster = &mut self.cluster;
-        let config = cluster.write_other_cluster_config("restored", &NEW_NODES, true);
-        cluster.run_cli(&NEW_NODES, "restore --from backup --config restored.toml").await.assert_success();
-        for (old, new) in OLD_NODES.into_iter().zip(NEW_NODES) {
+        let config = cluster.write_other_cluster_config("restored", &NEW_NODE_IDS, true);
+        cluster.run_cli(&NEW_NODE_IDS, "restore --from backup --config restored.toml").await.assert_success();
+        for (old, new) in OLD_NODE_IDS.into_iter().zip(NEW_NODE_IDS) {
             cluster.api.client.replace_member(old, new);
             cluster.install_clock(new).set_offset_ms(ahead_ms);
             cluster.start_node_with_config(new, &config);
@@ -115,7 +121,7 @@ impl ClusterLossScenario {
     /// Waits until no payment tasks are pending. A shard without a leader reports no tasks, so this can
     /// return early.
     pub(crate) async fn wait_until_idle(&self) {
-        self.cluster.api.wait_for_payment_tasks(&NEW_NODES, 0, PAYMENT_TIMEOUT).await;
+        self.cluster.api.wait_for_payment_tasks(&NEW_NODE_IDS, 0, PAYMENT_TIMEOUT).await;
     }
 
     /// Asserts that `flashsale reconcile` reports exactly the payments with these `numbers`: uncaptured ones
@@ -127,7 +133,7 @@ impl ClusterLossScenario {
             |intent: &LedgerIntent| if intent.is_uncaptured() { "held_charge" } else { "extra_charge" };
         let expected: BTreeSet<_> =
             intents.map(|intent| (kind(intent).to_owned(), intent.id.clone())).collect();
-        let run = self.cluster.run_cli(&NEW_NODES, "reconcile --json --config restored.toml").await;
+        let run = self.cluster.run_cli(&NEW_NODE_IDS, "reconcile --json --config restored.toml").await;
         let report = run.json();
         let listed = report["differences"].as_array().into_iter().flatten();
         let text =
@@ -164,8 +170,11 @@ async fn back_up(cluster: &Cluster, provider: &ProviderSimulator) {
         )
     })
     .await;
-    cluster.api.wait_for_payment_tasks(&OLD_NODES, IN_FLIGHT_PAYMENTS.count() as u64, PAYMENT_TIMEOUT).await;
-    cluster.run_cli(&OLD_NODES, "backup --out backup").await.assert_success();
+    cluster
+        .api
+        .wait_for_payment_tasks(&OLD_NODE_IDS, IN_FLIGHT_PAYMENTS.count() as u64, PAYMENT_TIMEOUT)
+        .await;
+    cluster.run_cli(&OLD_NODE_IDS, "backup --out backup").await.assert_success();
 }
 
 /// Completes the payments with these numbers, one at a time.
@@ -195,7 +204,7 @@ fn customer(number: u64) -> Customer {
 async fn wait_for_captures(cluster: &Cluster, provider: &ProviderSimulator, count: usize) {
     wait_until("the payments are captured", PAYMENT_TIMEOUT, || async {
         let captured_count = provider.ledger().iter().filter(|intent| intent.net_captured() > 0).count();
-        let listed = list_orders(&cluster.api, OLD_NODES[0], PRODUCT).await.unwrap_or_default();
+        let listed = list_orders(&cluster.api, OLD_NODE_IDS[0], PRODUCT).await.unwrap_or_default();
         captured_count == count
             && listed.iter().filter(|order| order.capture_status == "captured").count() == count
     })
@@ -209,9 +218,9 @@ async fn run_after_backup(
     provider: &ProviderSimulator,
     checkout: &CheckoutClient,
     payer: &Customer,
-    hold: &str,
+    hold_id: &str,
 ) -> Order {
-    let paid = pay(cluster, payer, hold).await;
+    let paid = pay(cluster, payer, hold_id).await;
     assert_eq!(paid["status"], "paid", "{paid}");
     pay_in_sequence(checkout, LOST_CAPTURED_PAYMENTS).await;
     wait_for_captures(
@@ -225,7 +234,7 @@ async fn run_after_backup(
         .into_iter()
         .find(|intent| intent.number == *COMPLETED_PAYMENTS.start())
         .expect("first intent exists");
-    let orders = list_orders(&cluster.api, OLD_NODES[0], PRODUCT).await.expect("list orders");
+    let orders = list_orders(&cluster.api, OLD_NODE_IDS[0], PRODUCT).await.expect("list orders");
     let order = orders
         .into_iter()
         .find(|order| order.payment_id == first_intent.id)
@@ -239,21 +248,21 @@ async fn run_after_backup(
         provider
             .ledger()
             .iter()
-            .any(|intent| intent.id == first_intent.id && intent.refunded == REFUND_AMOUNT)
+            .any(|intent| intent.id == first_intent.id && intent.refunded_amount == REFUND_AMOUNT)
     };
     wait_until("the refund succeeds", PAYMENT_TIMEOUT, || ready(is_refunded())).await;
     order
 }
 
 /// Pays a hold and returns the reservation once the payment has finished.
-pub(crate) async fn pay(cluster: &Cluster, payer: &Customer, hold: &str) -> Value {
+pub(crate) async fn pay(cluster: &Cluster, payer: &Customer, hold_id: &str) -> Value {
     let first_node = cluster.api.client.members()[0];
     let started = cluster
         .api
-        .call(first_node, &cluster::pay_request(hold, &payer.buyer, "pays", TestCard::GOOD.payment_method))
+        .call(first_node, &cluster::pay_request(hold_id, &payer.buyer, "pays", TestCard::GOOD.payment_method))
         .await;
     assert_eq!(started.status, 202, "{started:?}");
-    let poll_request = ApiRequest::get(format!("/v1/reservations/{hold}")).buyer(&payer.buyer);
+    let poll_request = ApiRequest::get(format!("/v1/reservations/{hold_id}")).buyer(&payer.buyer);
     wait_until_some("the payment finishes", PAYMENT_TIMEOUT, || async {
         let reservation = cluster.api.send_with_retry(first_node, &poll_request).await.response?.body;
         (reservation["status"] != "paying").then_some(reservation)
@@ -274,10 +283,10 @@ async fn kill_cluster(cluster: &mut Cluster, provider: &ProviderSimulator, check
         )
     })
     .await;
-    let pending =
+    let pending_task_count =
         (IN_FLIGHT_PAYMENTS.count() - COMPLETED_AFTER_BACKUP_COUNT + LOST_AUTHORIZED_PAYMENTS.count()) as u64;
-    cluster.api.wait_for_payment_tasks(&OLD_NODES, pending, PAYMENT_TIMEOUT).await;
-    cluster.kill(&OLD_NODES);
+    cluster.api.wait_for_payment_tasks(&OLD_NODE_IDS, pending_task_count, PAYMENT_TIMEOUT).await;
+    cluster.kill(&OLD_NODE_IDS);
     interrupted.abort();
     let interrupted = interrupted.await;
     assert!(interrupted.is_err_and(|error| error.is_cancelled()), "the last payments must not have finished");

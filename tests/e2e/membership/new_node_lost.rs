@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use cluster::{ApiRequest, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, wait_until};
 
-use crate::membership::operator::{assert_voters, shard_roles, start_replacement_node, try_replace_node};
+use crate::membership::replacement_helpers::{
+    assert_voters, shard_roles, start_replacement_node, try_replace_node,
+};
 
 const STOCK: u64 = 300;
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -33,26 +35,27 @@ async fn lost_new_node_and_lost_old_node_are_replaced() {
     run_scenario(OldNodeState::Lost).await;
 }
 
-async fn run_scenario(old_node: OldNodeState) {
+async fn run_scenario(old_node_state: OldNodeState) {
     let mut cluster = Cluster::start(ClusterSettings {
         spare_nodes: &[LOST_NODE, NEW_NODE],
         ..ClusterSettings::with_small_log()
     })
     .await;
     let profile = LoadProfile { pause: Duration::from_millis(80), ..LoadProfile::default() };
-    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), profile).await;
-    load.wait_for_grants(20).await;
+    let load = BuyerLoad::start_with_stock_sampling(&cluster, Product::new("shoe", STOCK), profile).await;
+    load.wait_for_reserved_units(20).await;
     let lost_config = start_replacement_node(&mut cluster, OLD_NODE, LOST_NODE).await;
     replace_partially(&cluster).await;
     destroy_node(&mut cluster, LOST_NODE);
-    if old_node == OldNodeState::Lost {
+    if old_node_state == OldNodeState::Lost {
         destroy_node(&mut cluster, OLD_NODE);
     }
-    load.wait_for_grants(20).await;
+    load.wait_for_reserved_units(20).await;
 
     let new_config = start_replacement_node(&mut cluster, OLD_NODE, NEW_NODE).await;
-    let premature = try_replace_node(&cluster, &[1, 2], OLD_NODE, NEW_NODE).await;
-    premature.assert_one_line_error(1, &["node 4 is still replacing node 3", "`--old 4 --new 5`"]);
+    let premature_replacement = try_replace_node(&cluster, &[1, 2], OLD_NODE, NEW_NODE).await;
+    premature_replacement
+        .assert_one_line_error(1, &["node 4 is still replacing node 3", "`--old 4 --new 5`"]);
     // The CLI contacts the old node first. A running old node rejects the request, so the CLI tries the next.
     for removed in [LOST_NODE, OLD_NODE] {
         try_replace_node(&cluster, &[OLD_NODE, 1, 2], removed, NEW_NODE).await.assert_success();
@@ -62,21 +65,21 @@ async fn run_scenario(old_node: OldNodeState) {
     for removed in [OLD_NODE, LOST_NODE] {
         assert_eq!(shard_roles(&cluster, 1, removed).await, [None, None, None]);
     }
-    if old_node == OldNodeState::Running {
+    if old_node_state == OldNodeState::Running {
         let status = cluster.node(OLD_NODE).wait_for_exit().await;
         assert_eq!(status.code(), Some(1), "the old node should exit after its removal: {status}");
     }
-    let again = try_replace_node(&cluster, &[1, 2], OLD_NODE, LOST_NODE).await;
-    again.assert_fails(1, "node 4 was already replaced, and its id cannot be reused");
+    let reused_id_replacement = try_replace_node(&cluster, &[1, 2], OLD_NODE, LOST_NODE).await;
+    reused_id_replacement.assert_fails(1, "node 4 was already replaced, and its id cannot be reused");
 
     // With node 2 down, every quorum needs the new node.
-    load.wait_for_grants(20).await;
+    load.wait_for_reserved_units(20).await;
     cluster.kill(&[2]);
-    load.wait_for_grants(20).await;
+    load.wait_for_reserved_units(20).await;
     cluster.start_node_with_config(2, &new_config);
     cluster.wait_until_ready().await;
     load.stop_and_check(&cluster).await;
-    if old_node == OldNodeState::Lost {
+    if old_node_state == OldNodeState::Lost {
         let removed = [(OLD_NODE, cluster.config_path()), (LOST_NODE, lost_config)];
         assert_cannot_rejoin(&mut cluster, &removed).await;
     }

@@ -6,8 +6,8 @@ mod reference;
 use std::time::Duration;
 
 use cluster::{
-    ApiRequest, CheckoutClient, Cluster, ClusterSettings, Customer, PRICE, Product, ProviderSimulator,
-    TestCard, list_orders, wait_until, wait_until_some,
+    ApiRequest, CheckoutClient, Cluster, ClusterSettings, Customer, Product, ProviderSimulator, TestCard,
+    UNIT_PRICE_CENTS, list_orders, wait_until, wait_until_some,
 };
 use serde_json::json;
 use tokio::net::TcpSocket;
@@ -16,9 +16,9 @@ use crate::metrics::exposition::MetricFamily;
 
 const PRODUCT: &str = "shoe";
 const STOCK: u64 = 20;
-/// The number of buyers that pay. Another `HOLDING_BUYERS` buyers reserve and never pay.
-const PAYING_BUYERS: usize = 6;
-const HOLDING_BUYERS: usize = 3;
+/// The number of buyers that pay. Another `HOLDING_BUYER_COUNT` buyers reserve and never pay.
+const PAYING_BUYER_COUNT: usize = 6;
+const HOLDING_BUYER_COUNT: usize = 3;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 type Metrics = std::collections::BTreeMap<String, MetricFamily>;
@@ -34,15 +34,15 @@ async fn scrape_metrics(cluster: &Cluster) -> Metrics {
 
 /// Runs a sale in which some buyers pay (one after a declined card) and some only reserve, then partially
 /// refunds one order.
-async fn sell(cluster: &Cluster) {
+async fn run_sale(cluster: &Cluster) {
     cluster.api.put_product(&Product::new(PRODUCT, STOCK).with_provider_payment()).await;
     let cards: &[TestCard] = &[TestCard::INSUFFICIENT_FUNDS, TestCard::GOOD];
-    let customers =
-        (0..PAYING_BUYERS).map(|number| Customer::new(PRODUCT, number, &cards[usize::from(number > 0)..]));
+    let customers = (0..PAYING_BUYER_COUNT)
+        .map(|number| Customer::new(PRODUCT, number, &cards[usize::from(number > 0)..]));
     let records = CheckoutClient::new(cluster).run_all(customers.collect(), 2).await;
-    assert_eq!(records.len(), PAYING_BUYERS);
-    for number in 0..HOLDING_BUYERS {
-        let buyer = Customer::new(PRODUCT, PAYING_BUYERS + number, &[]);
+    assert_eq!(records.len(), PAYING_BUYER_COUNT);
+    for number in 0..HOLDING_BUYER_COUNT {
+        let buyer = Customer::new(PRODUCT, PAYING_BUYER_COUNT + number, &[]);
         let held = cluster.api.call(1, &buyer.reservation_request()).await;
         assert_eq!(held.status, 201, "{held:?}");
     }
@@ -61,13 +61,13 @@ async fn sell(cluster: &Cluster) {
 /// Creates a paused waiting-room queue with one buyer in it, and a lottery draw that accepts entries.
 async fn create_queue_and_draw(cluster: &Cluster) {
     let queue = json!({ "mode": "queue", "max_active": 1, "max_waiting": 4, "paused": true });
-    for (group, access) in
+    for (group, sale_mode) in
         [("hat", queue), ("bag", json!({ "mode": "draw", "closes_at": "2100-01-01T00:00:00Z" }))]
     {
         cluster.api.put_product(&Product::new(group, STOCK)).await;
         let request = ApiRequest::new(http::Method::PUT, format!("/v1/groups/{group}/access"))
             .with_admin_token()
-            .body(access);
+            .body(sale_mode);
         let response = cluster.api.call(1, &request).await;
         assert!(response.is_success(), "{response:?}");
     }
@@ -84,27 +84,27 @@ async fn create_queue_and_draw(cluster: &Cluster) {
 #[tokio::test]
 async fn metrics_are_documented_and_correct() {
     // The socket never listens, so webhook deliveries fail.
-    let closed = TcpSocket::new_v4().expect("a socket");
-    closed.bind(([127, 0, 0, 1], 0).into()).expect("a free port");
+    let unlistening_socket = TcpSocket::new_v4().expect("a socket");
+    unlistening_socket.bind(([127, 0, 0, 1], 0).into()).expect("a free port");
     let mut cluster = Cluster::prepare(ClusterSettings {
         has_tls: true,
-        webhook_url: Some(format!("http://{}/", closed.local_addr().expect("an address"))),
+        webhook_url: Some(format!("http://{}/", unlistening_socket.local_addr().expect("an address"))),
         ..ClusterSettings::with_provider()
     });
     let _provider = ProviderSimulator::start(&cluster, "").await;
     cluster.start_all().await;
-    sell(&cluster).await;
+    run_sale(&cluster).await;
     create_queue_and_draw(&cluster).await;
     let refunds = async || scrape_metrics(&cluster).await["flashsale_refunds_minor_units"].sum(&[]);
     wait_until("the refund is counted", TIMEOUT, async || refunds().await == 1.0).await;
 
     let metrics = scrape_metrics(&cluster).await;
-    assert_matches_reference(&metrics);
+    assert_matches_docs(&metrics);
     assert_values(&metrics);
 }
 
 /// Asserts that every exported metric is documented and every documented metric is exported.
-fn assert_matches_reference(metrics: &Metrics) {
+fn assert_matches_docs(metrics: &Metrics) {
     let rows = reference::documented_metrics();
     assert_eq!(Vec::from_iter(metrics.keys()), Vec::from_iter(rows.keys()));
     for (name, row) in rows {
@@ -123,10 +123,10 @@ fn assert_matches_reference(metrics: &Metrics) {
     }
 }
 
-/// Checks the values of the metrics after `sell` and `create_queue_and_draw` have run.
+/// Checks the values of the metrics after `run_sale` and `create_queue_and_draw` have run.
 fn assert_values(metrics: &Metrics) {
     let sum = |name: &str, labels: &[(&str, &str)]| metrics[name].sum(labels);
-    let (paid, held) = (PAYING_BUYERS as f64, HOLDING_BUYERS as f64);
+    let (paid, held) = (PAYING_BUYER_COUNT as f64, HOLDING_BUYER_COUNT as f64);
     let product = ("product", PRODUCT);
     assert_eq!(sum("flashsale_attempts_total", &[("outcome", "granted")]), paid + held);
     let units = |state| sum("flashsale_stock_units", &[product, ("state", state)]);
@@ -135,10 +135,13 @@ fn assert_values(metrics: &Metrics) {
     assert_eq!(["held", "paying", "paid"].map(reservations), [held, 0.0, paid]);
     assert_eq!(sum("flashsale_orders", &[("status", "partially_refunded")]), 1.0);
     assert_eq!(sum("flashsale_orders", &[product]), paid);
-    assert_eq!(sum("flashsale_revenue_minor_units", &[product, ("currency", "usd")]), paid * PRICE as f64);
+    assert_eq!(
+        sum("flashsale_revenue_minor_units", &[product, ("currency", "usd")]),
+        paid * UNIT_PRICE_CENTS as f64
+    );
     assert_eq!(sum("flashsale_queue_waiting_buyers", &[("group", "hat")]), 1.0);
-    let shards = metrics["flashsale_raft_is_leader"].labels["shard"].len();
-    assert_eq!(sum("flashsale_raft_is_leader", &[]), shards as f64, "one leader for each shard");
+    let shard_count = metrics["flashsale_raft_is_leader"].labels["shard"].len();
+    assert_eq!(sum("flashsale_raft_is_leader", &[]), shard_count as f64, "one leader for each shard");
     let confirmed =
         |result| sum("flashsale_payment_calls_total", &[("endpoint", "confirm_intent"), ("result", result)]);
     assert_eq!((confirmed("done"), confirmed("declined")), (paid, 1.0));

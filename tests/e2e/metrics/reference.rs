@@ -25,7 +25,7 @@ pub(crate) fn documented_metrics() -> BTreeMap<String, DocumentedMetric> {
             assert!(!description.is_empty(), "{line}");
             let row = DocumentedMetric { kind: kind.to_owned(), labels: parse_labels(labels) };
             assert_eq!(
-                rows.insert(code_span(name).expect("metric name is a code span").to_owned(), row),
+                rows.insert(strip_backticks(name).expect("metric name is a code span").to_owned(), row),
                 None,
                 "{name} is listed twice"
             );
@@ -42,17 +42,17 @@ fn parse_labels(cell: &str) -> BTreeMap<String, Option<BTreeSet<String>>> {
     }
     let has_values = cell.contains(':');
     let labels = cell.split(if has_values { ';' } else { ',' });
-    let label = |text: &str| {
+    let parse_label = |text: &str| {
         let (name, values) = text.split_once(':').unwrap_or((text, ""));
         let values: Option<BTreeSet<String>> =
-            values.split(',').map(|value| code_span(value).map(str::to_owned)).collect();
-        (code_span(name).unwrap_or_else(|| panic!("{text} has no name")).to_owned(), values)
+            values.split(',').map(|value| strip_backticks(value).map(str::to_owned)).collect();
+        (strip_backticks(name).unwrap_or_else(|| panic!("{text} has no name")).to_owned(), values)
     };
-    labels.map(label).collect()
+    labels.map(parse_label).collect()
 }
 
 /// Returns the content of `text` if it is exactly one code span.
-fn code_span(text: &str) -> Option<&str> {
+fn strip_backticks(text: &str) -> Option<&str> {
     let inner = text.trim().strip_prefix('`')?.strip_suffix('`')?;
     (!inner.contains('`')).then_some(inner)
 }

@@ -1,6 +1,6 @@
 //! Tests that request log lines carry the request id, and that no secret is logged at any level.
 
-use cluster::{ADMIN_TOKEN, Cluster, ClusterSettings, NODES, Product, ProviderSimulator, TestCard};
+use cluster::{ADMIN_TOKEN, Cluster, ClusterSettings, NODE_IDS, Product, ProviderSimulator, TestCard};
 use reqwest::Method;
 use simulator::Account;
 
@@ -20,10 +20,10 @@ async fn logs_have_request_ids_and_no_secrets() {
     cluster.start_all().await;
     cluster.api.put_product(&Product::new("shoe", 10).with_provider_payment()).await;
 
-    let operator =
+    let admin_client =
         BuyerClient::new(&cluster, 1, "alice").with_header("Authorization", &format!("Bearer {ADMIN_TOKEN}"));
     let paid_path =
-        operator.with_header("X-Request-Id", "cart-77").buy("shoe", TestCard::GOOD.payment_method).await;
+        admin_client.with_header("X-Request-Id", "cart-77").buy("shoe", TestCard::GOOD.payment_method).await;
     let alice = BuyerClient::new(&cluster, 2, "alice");
     alice.wait_for(&paid_path, |reservation| reservation["status"] == "paid").await;
     let bob = BuyerClient::new(&cluster, 3, "bob");
@@ -32,7 +32,7 @@ async fn logs_have_request_ids_and_no_secrets() {
         bob.wait_for(&path, |reservation| reservation["payment"]["next_action"].is_object()).await;
     let (_, request_id) = bob.send(Method::GET, "/v1/payment-config", None).await;
 
-    let logs: Vec<String> = NODES
+    let logs: Vec<String> = NODE_IDS
         .map(|node| std::fs::read_to_string(&cluster.node(node).log_path).expect("read log file"))
         .into();
     let all_logs = logs.concat();

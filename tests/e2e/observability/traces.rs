@@ -9,7 +9,7 @@ use axum::Router;
 use axum::routing::post;
 use bytes::Bytes;
 use cluster::{
-    ADMIN_TOKEN, Cluster, ClusterSettings, NODES, Product, ProviderSimulator, TestCard, wait_until,
+    ADMIN_TOKEN, Cluster, ClusterSettings, NODE_IDS, Product, ProviderSimulator, TestCard, wait_until,
 };
 use engine::ReservationId;
 use reqwest::Method;
@@ -59,13 +59,13 @@ async fn traces_cover_leader_and_provider_calls() {
     cluster.start_all().await;
     cluster.api.put_product(&Product::new("shoe", 10).with_provider_payment()).await;
     let leader = cluster.shard_state(1, "shoe").await.leader.expect("shard has a leader");
-    let follower = NODES.into_iter().find(|node| *node != leader).expect("cluster has a follower");
+    let follower = NODE_IDS.into_iter().find(|node| *node != leader).expect("cluster has a follower");
 
     // Both requests ask not to be sampled, through the flags in `traceparent`. The node honours that only for
     // the caller with an API token. For the anonymous caller it uses its own sampling rate, which this test
     // sets to every request.
-    let [opted_out, anonymous] = [TRACE_ID + 1, TRACE_ID + 2];
-    for (trace, token) in [(opted_out, Some(ADMIN_TOKEN)), (anonymous, None)] {
+    let [opted_out_trace_id, anonymous_trace_id] = [TRACE_ID + 1, TRACE_ID + 2];
+    for (trace, token) in [(opted_out_trace_id, Some(ADMIN_TOKEN)), (anonymous_trace_id, None)] {
         let parent = format!("00-{trace:032x}-00f067aa0ba902b7-00");
         let mut buyer = BuyerClient::new(&cluster, follower, "bob").with_header("traceparent", &parent);
         if let Some(token) = token {
@@ -74,7 +74,7 @@ async fn traces_cover_leader_and_provider_calls() {
         buyer.send(Method::GET, "/v1/products/shoe/stock", None).await;
     }
     wait_until("the anonymous request is traced", TIMEOUT, || {
-        ready(collector.has_batch_with(&[&anonymous.to_be_bytes()]))
+        ready(collector.has_batch_with(&[&anonymous_trace_id.to_be_bytes()]))
     })
     .await;
 
@@ -98,7 +98,7 @@ async fn traces_cover_leader_and_provider_calls() {
         wait_until(description, TIMEOUT, || ready(collector.has_batch_with(&[trace, name, &node]))).await;
     }
     assert!(
-        !collector.has_batch_with(&[&opted_out.to_be_bytes()]),
+        !collector.has_batch_with(&[&opted_out_trace_id.to_be_bytes()]),
         "the opted-out request must not be traced"
     );
 }

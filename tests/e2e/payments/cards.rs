@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cluster::invariants::check_payments;
 use cluster::{
-    AttemptRecord, CardPaymentFixture, Cluster, Customer, HoldState, PRODUCT, ProviderSimulator, TestCard,
+    AttemptRecord, CardPaymentFixture, Cluster, Customer, HoldState, PRODUCT_ID, ProviderSimulator, TestCard,
     assert_no_violations, wait_until,
 };
 use simulator::IntentStatus;
@@ -29,16 +29,16 @@ const SCENARIOS: [(&[TestCard], &str); 8] = [
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_granted_reservation_is_paid() {
-    let (stock, buyers) = (80, 100);
+    let (stock, buyer_count) = (80, 100);
     let CardPaymentFixture { cluster, provider, checkout, sampler } =
         CardPaymentFixture::start(stock, "").await;
     let customer = |number| match number % 2 {
-        0 => Customer::new(PRODUCT, number, &[TestCard::GOOD]).with_single_request(),
-        _ => Customer::new(PRODUCT, number, &[TestCard::GOOD]),
+        0 => Customer::new(PRODUCT_ID, number, &[TestCard::GOOD]).with_single_request(),
+        _ => Customer::new(PRODUCT_ID, number, &[TestCard::GOOD]),
     };
-    let records = checkout.run_all((0..buyers).map(customer).collect(), 32).await;
+    let records = checkout.run_all((0..buyer_count).map(customer).collect(), 32).await;
     sampler.stop_and_check().await;
-    check_payments(&cluster, &provider, PRODUCT, &records).await;
+    check_payments(&cluster, &provider, PRODUCT_ID, &records).await;
     let paid = records.iter().filter(|record| matches!(record.hold_state, HoldState::Paid { .. })).count();
     assert_eq!(paid as u64, stock, "every unit is paid");
     assert_eq!(
@@ -52,20 +52,20 @@ async fn every_granted_reservation_is_paid() {
 async fn card_outcome_determines_reservation_status() {
     let CardPaymentFixture { cluster, provider, checkout, sampler } =
         CardPaymentFixture::start(STOCK, "").await;
-    let customers = (0..BUYERS_PER_SCENARIO * SCENARIOS.len()).map(customer).collect();
+    let customers = (0..BUYERS_PER_SCENARIO * SCENARIOS.len()).map(scenario_customer).collect();
     let records = checkout.run_all(customers, 16).await;
     let mismatches =
         records.iter().filter(|record| record.expected_status() != Some(expected_status(record)));
     let mismatches = mismatches.map(|record| format!("expected {}: {record:?}", expected_status(record)));
     assert_no_violations(&Vec::from_iter(mismatches));
     sampler.stop_and_check().await;
-    check_payments(&cluster, &provider, PRODUCT, &records).await;
+    check_payments(&cluster, &provider, PRODUCT_ID, &records).await;
     check_intents(&provider, &records).await;
     check_further_payment_refused(&cluster, &records).await;
 }
 
-fn customer(number: usize) -> Customer {
-    let customer = Customer::new(PRODUCT, number, SCENARIOS[number % SCENARIOS.len()].0);
+fn scenario_customer(number: usize) -> Customer {
+    let customer = Customer::new(PRODUCT_ID, number, SCENARIOS[number % SCENARIOS.len()].0);
     if number < SCENARIOS.len() { customer } else { customer.with_single_request() }
 }
 
@@ -103,7 +103,7 @@ async fn check_intents(provider: &ProviderSimulator, records: &[AttemptRecord]) 
 /// Checks that a reservation refuses another card if it has had three payment attempts, or if its status is
 /// `paying` or `paid`.
 async fn check_further_payment_refused(cluster: &Cluster, records: &[AttemptRecord]) {
-    let mut refused = 0;
+    let mut refused_count = 0;
     for record in records {
         let (cards, final_status) = scenario_of(record);
         if cards.len() < 3 && *final_status == "held" {
@@ -118,8 +118,8 @@ async fn check_further_payment_refused(cluster: &Cluster, records: &[AttemptReco
             (409, "conflict"),
             "{record:?}: {response:?}"
         );
-        refused += 1;
+        refused_count += 1;
     }
     let still_held = records.iter().filter(|record| record.hold_state == HoldState::Held).count();
-    assert_eq!(refused, BUYERS_PER_SCENARIO * 7, "{still_held} buyers still have a hold");
+    assert_eq!(refused_count, BUYERS_PER_SCENARIO * 7, "{still_held} buyers still have a hold");
 }

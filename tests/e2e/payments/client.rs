@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use cluster::{ApiRequest, ApiResponse, Cluster, PRODUCT, ReserveAttempt, wait_until_some};
+use cluster::{ApiRequest, ApiResponse, Cluster, PRODUCT_ID, ReservationRequest, wait_until_some};
 use serde_json::{Value, json};
 
 /// Time limit for a payment without injected faults.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const PAYMENT_WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Copy)]
 pub(crate) struct ShopClient<'c> {
@@ -21,7 +21,8 @@ impl ShopClient<'_> {
 
     /// Reserves one unit and returns the reservation's id.
     pub(crate) async fn reserve(&self, buyer: &str, product: &str) -> String {
-        let held = self.send(&ReserveAttempt::new(product, buyer, format!("hold-{product}")).request()).await;
+        let held =
+            self.send(&ReservationRequest::new(product, buyer, format!("hold-{product}")).request()).await;
         assert_eq!((held.status, held.str_field("status")), (201, "held"), "{held:?}");
         held.str_field("id").to_owned()
     }
@@ -38,7 +39,7 @@ impl ShopClient<'_> {
     }
 
     /// Waits until a reservation satisfies `condition`, and returns it.
-    pub(crate) async fn wait_for(
+    pub(crate) async fn wait_for_reservation(
         &self,
         buyer: &str,
         reservation: &str,
@@ -46,7 +47,7 @@ impl ShopClient<'_> {
     ) -> Value {
         wait_until_some(
             &format!("reservation {reservation} of {buyer} reaches the expected state"),
-            TIMEOUT,
+            PAYMENT_WAIT_TIMEOUT,
             || async {
                 let view = self.get_reservation(buyer, reservation).await;
                 condition(&view).then_some(view)
@@ -58,8 +59,8 @@ impl ShopClient<'_> {
     /// Returns the state that a refused request must not change: the reservation, the product and the
     /// `payments` section of the cluster's audit report.
     pub(crate) async fn observable_state(&self, buyer: &str, reservation: &str) -> Value {
-        let read = |path: String| ApiRequest::get(path).with_admin_token();
-        let product = self.send(&read(format!("/v1/products/{PRODUCT}"))).await.body;
+        let admin_get = |path: String| ApiRequest::get(path).with_admin_token();
+        let product = self.send(&admin_get(format!("/v1/products/{PRODUCT_ID}"))).await.body;
         let audit = self.cluster.api.audit(1).await.expect("node responds");
         let mut state = [self.get_reservation(buyer, reservation).await, product, audit["payments"].clone()];
         for object in state.iter_mut().filter_map(Value::as_object_mut) {

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use cluster::invariants::{charged_once, clean_audit, order_charges};
 use cluster::{
-    CardPaymentFixture, Cluster, ClusterSettings, Customer, HoldState, LedgerIntent, NODES, PRICE, PRODUCT,
-    ProviderApi, ProviderSimulator, TestCard, assert_no_violations, wait_until, wait_until_some,
+    CardPaymentFixture, Cluster, ClusterSettings, Customer, HoldState, LedgerIntent, NODE_IDS, PRODUCT_ID,
+    ProviderApi, ProviderSimulator, TestCard, UNIT_PRICE_CENTS, assert_no_violations, wait_until,
+    wait_until_some,
 };
 
 const STOCK: u64 = 5;
@@ -27,33 +28,33 @@ const FAULT_SCRIPT: &str = r#"
 "#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn manual_capture_is_refunded() {
+async fn payment_captured_manually_during_cancel_is_refunded() {
     let CardPaymentFixture { cluster, provider, checkout, sampler } =
         CardPaymentFixture::start(STOCK, FAULT_SCRIPT).await;
-    let customer = Customer::new(PRODUCT, 0, &[TestCard::INSUFFICIENT_FUNDS]).with_single_request();
+    let customer = Customer::new(PRODUCT_ID, 0, &[TestCard::INSUFFICIENT_FUNDS]).with_single_request();
     let records = checkout.run_all(vec![customer], 1).await;
     assert_eq!(records[0].hold_state, HoldState::Held, "the hold should survive the declined card");
     let captured = capture_manually(&cluster, &provider).await;
     let refunded = wait_until_some("the capture is refunded", TIMEOUT, || async {
-        provider.ledger().into_iter().find(|intent| intent.refunded == captured.captured)
+        provider.ledger().into_iter().find(|intent| intent.refunded_amount == captured.captured_amount)
     })
     .await;
     assert_eq!(
-        (refunded.captured, refunded.refund_count),
-        (i64::try_from(PRICE).expect("value is in range"), 1),
+        (refunded.captured_amount, refunded.refund_count),
+        (i64::try_from(UNIT_PRICE_CENTS).expect("value is in range"), 1),
         "expected exactly one refund: {refunded:?}"
     );
-    for node in NODES {
+    for node in NODE_IDS {
         wait_until("no `compensating` alarm is open", TIMEOUT, || async {
             cluster.api.metric_sum(node, "flashsale_payment_alarms", "kind=\"compensating\"").await == Some(0)
         })
         .await;
     }
-    cluster.api.wait_for_payment_tasks(&NODES, 0, TIMEOUT).await;
+    cluster.api.wait_for_payment_tasks(&NODE_IDS, 0, TIMEOUT).await;
     let ledger = provider.ledger();
     let mut violations =
         [charged_once::violations(&ledger), order_charges::violations(&ledger, &[])].concat();
-    for node in NODES {
+    for node in NODE_IDS {
         let audit = cluster.api.audit(node).await.expect("node responds");
         violations.extend(clean_audit::violations(node, &audit));
     }
@@ -71,7 +72,7 @@ async fn compensating_refund_is_retried_after_bank_returns_it() {
     let script = |_| format!("{FAULT_SCRIPT}[[fault]]\nkind = \"refund_fails\"\nseconds = 2\n");
     let CardPaymentFixture { cluster, provider, checkout, sampler } =
         CardPaymentFixture::start_with(settings, STOCK, script).await;
-    let customer = Customer::new(PRODUCT, 0, &[TestCard::INSUFFICIENT_FUNDS]).with_single_request();
+    let customer = Customer::new(PRODUCT_ID, 0, &[TestCard::INSUFFICIENT_FUNDS]).with_single_request();
     let records = checkout.run_all(vec![customer], 1).await;
     assert_eq!(records[0].hold_state, HoldState::Held, "the hold should survive the declined card");
     capture_manually(&cluster, &provider).await;

@@ -5,11 +5,11 @@ use std::future::ready;
 use std::sync::{Arc, Mutex};
 
 use axum::{Json, Router};
-use cluster::{ClusterSettings, NODES, timestamp_field, wait_until};
+use cluster::{ClusterSettings, NODE_IDS, timestamp_field, wait_until};
 use serde_json::{Value, json};
 
-use crate::payments::client::TIMEOUT;
-use crate::payments::shop::{
+use crate::payments::client::PAYMENT_WAIT_TIMEOUT;
+use crate::payments::shared_cluster::{
     ChangeDetection, PaidOrder, TestShop, assert_contains, assert_response, json_contains, serve_on_free_port,
 };
 
@@ -34,14 +34,14 @@ impl WebhookReceiver {
     /// Waits until all of `expected` have arrived, and asserts that no other event has.
     async fn assert_receives(&self, expected: &[Value]) {
         let received = || self.events.lock().expect("lock is not poisoned").clone();
-        let missing = |events: &[Value], others: &[Value]| {
+        let first_missing_event = |events: &[Value], others: &[Value]| {
             events.iter().find(|event| others.iter().all(|other| other["id"] != event["id"])).cloned()
         };
-        wait_until("the endpoint has every event", TIMEOUT, || {
-            ready(missing(expected, &received()).is_none())
+        wait_until("the endpoint has every event", PAYMENT_WAIT_TIMEOUT, || {
+            ready(first_missing_event(expected, &received()).is_none())
         })
         .await;
-        assert_eq!(missing(&received(), expected), None, "the endpoint received another event");
+        assert_eq!(first_missing_event(&received(), expected), None, "the endpoint received another event");
     }
 }
 
@@ -130,8 +130,8 @@ async fn open_dispute(shop: &TestShop, order: &PaidOrder) -> String {
 /// Asserts that `GET /v1/audit` and every node's metrics report `count` open disputes.
 async fn assert_open_disputes(shop: &TestShop, count: usize) {
     assert_eq!(shop.alarms().await, vec!["disputed"; count]);
-    for node in NODES {
-        wait_until(&format!("node {node} reports {count} open disputes"), TIMEOUT, || async {
+    for node in NODE_IDS {
+        wait_until(&format!("node {node} reports {count} open disputes"), PAYMENT_WAIT_TIMEOUT, || async {
             shop.cluster.api.metric_sum(node, "flashsale_disputes_open", "").await == Some(count as u64)
         })
         .await;

@@ -8,12 +8,14 @@ use std::time::{Duration, SystemTime};
 use axum::Router;
 use axum::body::Bytes;
 use axum::http::{HeaderMap, Method, Uri};
-use cluster::{ClusterSettings, NODES, wait_until};
+use cluster::{ClusterSettings, NODE_IDS, wait_until};
 use futures_util::future::join_all;
 use serde_json::json;
 
-use crate::payments::client::TIMEOUT;
-use crate::payments::shop::{ChangeDetection, PaidOrder, TestShop, assert_response, serve_on_free_port};
+use crate::payments::client::PAYMENT_WAIT_TIMEOUT;
+use crate::payments::shared_cluster::{
+    ChangeDetection, PaidOrder, TestShop, assert_response, serve_on_free_port,
+};
 
 /// Number of list-events calls in one poll: one for each of the test cluster's four provider accounts.
 const CALLS_PER_POLL: usize = 4;
@@ -72,7 +74,7 @@ impl CallLog {
     /// Waits for `count` further polls, and returns all calls that were made meanwhile.
     async fn collect_calls_during_polls(&self, count: usize) -> Vec<ProviderCall> {
         self.take();
-        wait_until("the events are polled", TIMEOUT, || {
+        wait_until("the events are polled", PAYMENT_WAIT_TIMEOUT, || {
             let calls = self.0.lock().expect("lock is not poisoned");
             ready(calls.iter().filter_map(ProviderCall::event_lookback).count() >= count * CALLS_PER_POLL)
         })
@@ -95,7 +97,7 @@ async fn idle_polls_make_no_calls_for_orders() {
     }))
     .await;
     log.collect_calls_during_polls(2).await;
-    shop.cluster.api.wait_for_payment_tasks(&NODES, 0, TIMEOUT).await;
+    shop.cluster.api.wait_for_payment_tasks(&NODE_IDS, 0, PAYMENT_WAIT_TIMEOUT).await;
 
     for call in log.collect_calls_during_polls(12).await {
         let is_first_page = call.event_lookback().is_some() && call.parameter("starting_after").is_none();
@@ -105,17 +107,17 @@ async fn idle_polls_make_no_calls_for_orders() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn new_leader_continues_from_cursor() {
+async fn new_leader_resumes_polling_from_committed_cursor() {
     let (log, mut shop) = CallLog::start_shop().await;
-    let first_period = log.take().iter().find_map(ProviderCall::event_lookback);
-    assert!(first_period > Some(Duration::from_secs(29 * 86_400)), "{first_period:?}");
+    let first_lookback = log.take().iter().find_map(ProviderCall::event_lookback);
+    assert!(first_lookback > Some(Duration::from_secs(29 * 86_400)), "{first_lookback:?}");
     let order = shop.buy("shoe", 1).await;
     refund_in_dashboard(&shop, &order, 100).await;
     // The polling cursor (the position in the provider's event list) is committed at the end of the poll that
     // found the refund.
     log.collect_calls_during_polls(2).await;
 
-    let leader = shop.cluster.leader_among(0, &NODES).await;
+    let leader = shop.cluster.leader_among(0, &NODE_IDS).await;
     shop.cluster.kill(&[leader]);
     refund_in_dashboard(&shop, &order, 100).await;
     // With every node killed, the cursor survives only in the Raft log.
@@ -125,16 +127,19 @@ async fn new_leader_continues_from_cursor() {
     shop.wait_for(&order.path, json!({ "refunded_amount": 300 })).await;
 
     let calls = log.take();
-    let of_account = calls.iter().filter(|call| call.authorization.ends_with(&order.intent.secret_key()));
-    let longest_period =
-        of_account.filter_map(ProviderCall::event_lookback).max().expect("events were listed");
-    assert!(longest_period < Duration::from_secs(3_600), "a new leader listed {longest_period:?} of events");
+    let account_calls = calls.iter().filter(|call| call.authorization.ends_with(&order.intent.secret_key()));
+    let longest_lookback =
+        account_calls.filter_map(ProviderCall::event_lookback).max().expect("events were listed");
+    assert!(
+        longest_lookback < Duration::from_secs(3_600),
+        "a new leader listed {longest_lookback:?} of events"
+    );
     shop.check_consistency().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn order_is_updated_after_its_reservation_is_purged() {
-    let settings = ClusterSettings { nodes: 1, ..ClusterSettings::with_provider() };
+    let settings = ClusterSettings { storage_node_count: 1, ..ClusterSettings::with_provider() };
     let mut shop = TestShop::start_with(settings, ChangeDetection::Polling, "").await;
     let order = shop.buy("shoe", 2).await;
     shop.cluster.kill(&[1]);
@@ -164,6 +169,6 @@ async fn order_is_updated_after_its_reservation_is_purged() {
 /// Refunds `amount` and waits until the order shows it.
 async fn refund_in_dashboard(shop: &TestShop, order: &PaidOrder, amount: u64) {
     shop.provider_api.refund(&order.intent, Some(amount)).await.assert_ok();
-    let refunded = shop.provider.intent(&order.intent.id).refunded;
+    let refunded = shop.provider.intent(&order.intent.id).refunded_amount;
     shop.wait_for(&order.path, json!({ "refunded_amount": refunded })).await;
 }

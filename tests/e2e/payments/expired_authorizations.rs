@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use cluster::invariants::{charged_once, clean_audit, order_charges};
 use cluster::{
-    CardPaymentFixture, Cluster, Customer, HoldState, LedgerIntent, NODES, PRODUCT, TestCard,
+    CardPaymentFixture, Cluster, Customer, HoldState, LedgerIntent, NODE_IDS, PRODUCT_ID, TestCard,
     assert_no_violations, list_orders, wait_until,
 };
 use serde_json::json;
 
 const STOCK: u64 = 20;
-const BUYERS: usize = 12;
+const BUYER_COUNT: usize = 12;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Faults for the payment simulator. For every other order, the card authorization expires after one second,
@@ -34,22 +34,22 @@ const FAULT_SCRIPT: &str = r#"
 async fn expired_authorization_cancels_order() {
     let CardPaymentFixture { cluster, provider, checkout, sampler } =
         CardPaymentFixture::start(STOCK, FAULT_SCRIPT).await;
-    let customer = |number| Customer::new(PRODUCT, number, &[TestCard::GOOD]).with_single_request();
-    let records = checkout.run_all((0..BUYERS).map(customer).collect(), BUYERS).await;
+    let customer = |number| Customer::new(PRODUCT_ID, number, &[TestCard::GOOD]).with_single_request();
+    let records = checkout.run_all((0..BUYER_COUNT).map(customer).collect(), BUYER_COUNT).await;
     let unpaid = records.iter().filter(|record| !matches!(record.hold_state, HoldState::Paid { .. }));
     let unpaid = unpaid.map(|record| format!("an authorized payment should count as paid: {record:?}"));
     assert_no_violations(&Vec::from_iter(unpaid));
     provider.wait_until_settled().await;
     let ledger = provider.ledger();
-    let captured = ledger.iter().filter(|intent| intent.net_captured() > 0).count();
+    let captured_count = ledger.iter().filter(|intent| intent.net_captured() > 0).count();
     assert_eq!(
-        (ledger.len(), captured),
-        (BUYERS, BUYERS / 2),
+        (ledger.len(), captured_count),
+        (BUYER_COUNT, BUYER_COUNT / 2),
         "half of the authorizations should expire: {ledger:#?}"
     );
     let mut violations = [charged_once::violations(&ledger), provider.violations()].concat();
-    for node in NODES {
-        wait_for_orders(&cluster, node, &ledger, captured).await;
+    for node in NODE_IDS {
+        wait_for_orders(&cluster, node, &ledger, captured_count).await;
         let audit = cluster.api.audit(node).await.expect("node responds");
         violations.extend(clean_audit::violations(node, &audit));
     }
@@ -57,15 +57,15 @@ async fn expired_authorization_cancels_order() {
     sampler.stop_and_check().await;
 }
 
-/// Waits until `node` reports `captured` confirmed orders, and has cancelled and restocked the other orders.
-async fn wait_for_orders(cluster: &Cluster, node: u64, ledger: &[LedgerIntent], captured: usize) {
+/// Waits until `node` reports `captured_count` confirmed orders, and has cancelled and restocked the other orders.
+async fn wait_for_orders(cluster: &Cluster, node: u64, ledger: &[LedgerIntent], captured_count: usize) {
     wait_until("the node's orders and stock match the ledger", TIMEOUT, || async move {
-        let orders = list_orders(&cluster.api, node, PRODUCT).await.unwrap_or_default();
-        let stock = cluster.api.stock(node, PRODUCT).await.unwrap_or_default();
+        let orders = list_orders(&cluster.api, node, PRODUCT_ID).await.unwrap_or_default();
+        let stock = cluster.api.stock(node, PRODUCT_ID).await.unwrap_or_default();
         let count = |status: &str| orders.iter().filter(|order| order.status == status).count();
-        (count("confirmed"), count("cancelled")) == (captured, BUYERS - captured)
+        (count("confirmed"), count("cancelled")) == (captured_count, BUYER_COUNT - captured_count)
             && order_charges::violations(ledger, &orders).is_empty()
-            && (&stock["held"], &stock["sold"]) == (&json!(0), &json!(captured))
+            && (&stock["held"], &stock["sold"]) == (&json!(0), &json!(captured_count))
     })
     .await;
 }

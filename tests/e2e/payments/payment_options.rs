@@ -4,7 +4,7 @@ use cluster::{ApiRequest, TestCard};
 use serde_json::{Value, json};
 use simulator::Account;
 
-use crate::payments::shop::{
+use crate::payments::shared_cluster::{
     BUYER, ChangeDetection, PaidOrder, TestShop, assert_contains, assert_problem, assert_response,
 };
 
@@ -17,10 +17,10 @@ async fn payment_options_reach_provider() {
     let account = Account::numbered(number);
     tokio::join!(
         Box::pin(confirmation_token_pays(&shop, &account)),
-        Box::pin(confirmation_token_passes_challenge(&shop, &account)),
+        Box::pin(confirmation_token_passes_3d_secure(&shop, &account)),
         Box::pin(saved_card_pays_on_its_account(&shop, number % 4 + 1)),
         Box::pin(purchase_sends_receipt_email_and_reference(&shop)),
-        Box::pin(challenge_returns_to_app(&shop)),
+        Box::pin(authentication_redirects_to_app_url(&shop)),
         Box::pin(nine_digit_amount_is_charged(&shop)),
     );
     shop.check_consistency().await;
@@ -58,16 +58,16 @@ async fn confirmation_token_pays(shop: &TestShop, account: &Account) {
     }
     let token = create_token(shop, account, TestCard::GOOD).await;
     assert_response(&hold.pay(json!({ "confirmation_token": token })).await, 202, json!({}));
-    assert_eq!(hold.wait_for_capture().await.intent.captured, 1_000);
+    assert_eq!(hold.wait_for_capture().await.intent.captured_amount, 1_000);
 }
 
-async fn confirmation_token_passes_challenge(shop: &TestShop, account: &Account) {
+async fn confirmation_token_passes_3d_secure(shop: &TestShop, account: &Account) {
     let hold = shop.create_product_and_hold("token-challenge", json!({}), 1).await;
     let token = create_token(shop, account, TestCard::AUTH_SUCCEEDS).await;
     let body = json!({ "confirmation_token": token, "return_url": "https://shop.example/back" });
     assert_response(&hold.pay(body).await, 202, json!({}));
     shop.provider_api.post("", &hold.wait_for_challenge_url().await, "outcome=succeed").await;
-    assert_eq!(hold.wait_for_capture().await.intent.captured, 1_000);
+    assert_eq!(hold.wait_for_capture().await.intent.captured_amount, 1_000);
 }
 
 /// Pays with a card that is saved in provider account `number`. The buyer's payments normally go to a
@@ -121,7 +121,7 @@ async fn purchase_sends_receipt_email_and_reference(shop: &TestShop) {
     shop.assert_units("receipt", 0, 2).await;
 }
 
-async fn challenge_returns_to_app(shop: &TestShop) {
+async fn authentication_redirects_to_app_url(shop: &TestShop) {
     let hold = shop.create_product_and_hold("app", json!({}), 1).await;
     let pay = |url: &str| {
         hold.pay(json!({ "payment_method": TestCard::AUTH_SUCCEEDS.payment_method, "return_url": url }))
@@ -144,5 +144,5 @@ async fn nine_digit_amount_is_charged(shop: &TestShop) {
         .create_product_and_hold("pesos", json!({ "price": { "amount": 120_000_000, "currency": "cop" } }), 1)
         .await;
     hold.pay_with(TestCard::GOOD).await;
-    assert_eq!(hold.wait_for_capture().await.intent.captured, 120_000_000);
+    assert_eq!(hold.wait_for_capture().await.intent.captured_amount, 120_000_000);
 }

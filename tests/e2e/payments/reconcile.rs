@@ -4,15 +4,15 @@
 use std::time::{Duration, SystemTime};
 
 use cluster::{
-    ApiRequest, CardPaymentFixture, CliOutput, Cluster, Customer, LedgerIntent, NODES, Order, PRODUCT,
+    ApiRequest, CardPaymentFixture, CliOutput, Cluster, Customer, LedgerIntent, NODE_IDS, Order, PRODUCT_ID,
     ProviderApi, TestCard, list_orders, wait_until, wait_until_some,
 };
 use serde_json::{Value, json};
 
-use crate::payments::client::{ShopClient, TIMEOUT};
+use crate::payments::client::{PAYMENT_WAIT_TIMEOUT, ShopClient};
 
 async fn reconcile(cluster: &Cluster, flags: &str) -> CliOutput {
-    cluster.run_cli(&NODES, &format!("reconcile --config cluster.toml {flags}")).await
+    cluster.run_cli(&NODE_IDS, &format!("reconcile --config cluster.toml {flags}")).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -33,9 +33,9 @@ async fn reports_changes_made_directly_at_provider() {
         TestCard::AUTH_ABANDONED,
         TestCard::AUTH_SUCCEEDS,
     ];
-    let customer = |(number, card)| Customer::new(PRODUCT, number, &[card]).with_single_request();
+    let customer = |(number, card)| Customer::new(PRODUCT_ID, number, &[card]).with_single_request();
     checkout.run_all(cards.into_iter().enumerate().map(customer).collect(), 4).await;
-    let cancelled = client.reserve("carol", PRODUCT).await;
+    let cancelled = client.reserve("carol", PRODUCT_ID).await;
     assert_eq!(
         client.send(&cluster::cancel_request(&cancelled, "carol")).await.str_field("status"),
         "cancelled"
@@ -103,9 +103,9 @@ async fn inflight_payment_is_not_a_difference() {
     "#;
     let CardPaymentFixture { mut cluster, provider, .. } = CardPaymentFixture::start(2, faults).await;
     let client = ShopClient { cluster: &cluster };
-    let held = client.reserve("alice", PRODUCT).await;
+    let held = client.reserve("alice", PRODUCT_ID).await;
     assert_eq!(client.pay("alice", &held, "card", TestCard::GOOD.payment_method).await.status, 202);
-    wait_until("the payment is authorized", TIMEOUT, || {
+    wait_until("the payment is authorized", PAYMENT_WAIT_TIMEOUT, || {
         std::future::ready(provider.ledger().iter().any(LedgerIntent::is_uncaptured))
     })
     .await;
@@ -122,11 +122,11 @@ async fn inflight_payment_is_not_a_difference() {
     assert_eq!(in_flight.status, 0);
 
     // Restart the leader. The next leader repeats the delayed `confirm` call, which now returns at once.
-    let leader = cluster.leader_of(PRODUCT).await;
+    let leader = cluster.leader_of(PRODUCT_ID).await;
     cluster.kill(&[leader]);
     cluster.start_and_wait(&[leader]).await;
     let client = ShopClient { cluster: &cluster };
-    client.wait_for("alice", &held, |reservation| reservation["status"] == "paid").await;
+    client.wait_for_reservation("alice", &held, |reservation| reservation["status"] == "paid").await;
     provider.wait_until_settled().await;
     wait_for_captures(&cluster, 1).await;
     assert_eq!(reconcile(&cluster, "").await.status, 0);
@@ -137,11 +137,11 @@ async fn pending_refund_is_not_a_difference() {
     let faults = "[[fault]]\nkind = \"refund_pends\"\nseconds = 86400\n";
     let CardPaymentFixture { cluster, provider, checkout, .. } = CardPaymentFixture::start(2, faults).await;
     let client = ShopClient { cluster: &cluster };
-    checkout.run_all(vec![Customer::new(PRODUCT, 0, &[TestCard::GOOD]).with_single_request()], 1).await;
+    checkout.run_all(vec![Customer::new(PRODUCT_ID, 0, &[TestCard::GOOD]).with_single_request()], 1).await;
     provider.wait_until_settled().await;
     let [order] = &wait_for_captures(&cluster, 1).await[..] else { panic!("expected one order") };
     refund(&client, order, json!({ "amount": 300 })).await;
-    wait_until("the refund is pending", TIMEOUT, || {
+    wait_until("the refund is pending", PAYMENT_WAIT_TIMEOUT, || {
         std::future::ready(provider.ledger().iter().any(|intent| intent.pending_refund_amount == 300))
     })
     .await;
@@ -156,7 +156,7 @@ async fn setup_errors_have_distinct_exit_statuses() {
     let text = std::fs::read_to_string(cluster.config_path()).expect("read config file");
     let other_key = text.replace("sk_test_flashsale_0002", "sk_test_of_another_shop");
     std::fs::write(cluster.file_path("other-key.toml"), other_key).expect("write file");
-    let refused = cluster.run_cli(&NODES, "reconcile --config other-key.toml --json").await;
+    let refused = cluster.run_cli(&NODE_IDS, "reconcile --config other-key.toml --json").await;
     assert_eq!((refused.status, refused.stdout.as_str()), (1, ""), "{refused:?}");
     assert!(refused.stderr.contains("account-2 cannot be read") && !refused.stderr.contains("another_shop"));
     let (before, _) = text.split_once("[payment]").expect("config has a payment section");
@@ -164,7 +164,7 @@ async fn setup_errors_have_distinct_exit_statuses() {
     std::fs::write(cluster.file_path("no-provider.toml"), format!("{before}[[node]]{nodes}"))
         .expect("write file");
     cluster
-        .run_cli(&NODES, "reconcile --config no-provider.toml")
+        .run_cli(&NODE_IDS, "reconcile --config no-provider.toml")
         .await
         .assert_fails(2, "has no [payment] section");
 }
@@ -182,13 +182,15 @@ async fn tamper_at_provider(
     let intent = ledger.iter().find(|intent| intent.id == order.payment_id).expect("order has an intent");
     let key = intent.secret_key();
     provider_api.refund(intent, Some(200)).await.assert_ok();
-    let card = "currency=usd&confirm=true&payment_method=pm_card_visa&payment_method_types[0]=card";
-    let ours = format!("{card}&metadata[reservation]={cancelled}");
-    let held = format!("{ours}&amount=700&capture_method=manual");
+    let card_form = "currency=usd&confirm=true&payment_method=pm_card_visa&payment_method_types[0]=card";
+    let form_with_reservation = format!("{card_form}&metadata[reservation]={cancelled}");
+    let held = format!("{form_with_reservation}&amount=700&capture_method=manual");
     let held = provider_api.post(&key, "/v1/payment_intents", &held).await.assert_ok();
-    let charged =
-        provider_api.post(&key, "/v1/payment_intents", &format!("{ours}&amount=800")).await.assert_ok();
-    provider_api.post(&key, "/v1/payment_intents", &format!("{card}&amount=900")).await.assert_ok();
+    let charged = provider_api
+        .post(&key, "/v1/payment_intents", &format!("{form_with_reservation}&amount=800"))
+        .await
+        .assert_ok();
+    provider_api.post(&key, "/v1/payment_intents", &format!("{card_form}&amount=900")).await.assert_ok();
     let account = format!("account-{}", intent.account_number());
     [
         json!({
@@ -208,8 +210,8 @@ async fn tamper_at_provider(
 
 /// Waits until node 1 lists `count` orders, all captured, and returns them.
 async fn wait_for_captures(cluster: &Cluster, count: usize) -> Vec<Order> {
-    wait_until_some("all orders are captured", TIMEOUT, || async {
-        let orders = list_orders(&cluster.api, 1, PRODUCT).await?;
+    wait_until_some("all orders are captured", PAYMENT_WAIT_TIMEOUT, || async {
+        let orders = list_orders(&cluster.api, 1, PRODUCT_ID).await?;
         let is_done = orders.len() == count && orders.iter().all(|order| order.capture_status == "captured");
         is_done.then_some(orders)
     })
@@ -223,9 +225,9 @@ async fn refund(client: &ShopClient<'_>, order: &Order, body: Value) {
 
 /// Waits until every node lists these orders with the given refunded amounts.
 async fn wait_for_refunds(cluster: &Cluster, refunded: [(&String, i64); 2]) {
-    for node in NODES {
-        wait_until("the node lists the refunds", TIMEOUT, || async {
-            let orders = list_orders(&cluster.api, node, PRODUCT).await.unwrap_or_default();
+    for node in NODE_IDS {
+        wait_until("the node lists the refunds", PAYMENT_WAIT_TIMEOUT, || async {
+            let orders = list_orders(&cluster.api, node, PRODUCT_ID).await.unwrap_or_default();
             refunded.iter().all(|(id, amount)| {
                 orders.iter().any(|order| order.id == **id && order.refunded_amount == *amount)
             })

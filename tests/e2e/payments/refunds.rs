@@ -5,7 +5,8 @@ use std::time::Duration;
 use cluster::invariants::{charged_once, clean_audit, order_charges};
 use cluster::{
     ApiRequest, ApiResponse, AttemptRecord, CardPaymentFixture, Cluster, ClusterSettings, Customer,
-    HoldState, LedgerIntent, NODES, PRICE, PRODUCT, TestCard, assert_no_violations, list_orders, wait_until,
+    HoldState, LedgerIntent, NODE_IDS, PRODUCT_ID, TestCard, UNIT_PRICE_CENTS, assert_no_violations,
+    list_orders, wait_until,
 };
 use serde_json::{Value, json};
 
@@ -30,34 +31,39 @@ const REFUND_FAULTS: &str = r#"
 async fn refund_status_follows_provider() {
     let CardPaymentFixture { cluster, provider, checkout, sampler } =
         CardPaymentFixture::start(STOCK, REFUND_FAULTS).await;
-    let customer = |number| Customer::new(PRODUCT, number, &[TestCard::GOOD]).with_single_request();
+    let customer = |number| Customer::new(PRODUCT_ID, number, &[TestCard::GOOD]).with_single_request();
     let mut records = checkout.run_all((0..5).map(customer).collect(), 1).await;
     records.sort_by(|a, b| a.buyer.cmp(&b.buyer));
-    let [fully_refunded_order, split_refund_order, failed_refund_order, pending_refund_order, unrefunded] =
-        [0, 1, 2, 3, 4].map(|number| order_of(&records[number]));
+    let [
+        fully_refunded_order,
+        split_refund_order,
+        failed_refund_order,
+        pending_refund_order,
+        unrefunded_order,
+    ] = [0, 1, 2, 3, 4].map(|number| order_of(&records[number]));
     provider.wait_until_settled().await;
 
-    let refunds = RefundClient { cluster: &cluster };
-    let (full_refund, failing, pending) = tokio::join!(
-        refunds.create("full", &fully_refunded_order, json!({ "restock": true })),
-        refunds.create("fails", &failed_refund_order, json!({ "restock": true })),
-        refunds.create("pends", &pending_refund_order, json!({ "restock": true })),
+    let refund_client = RefundClient { cluster: &cluster };
+    let (full_refund, failing_refund, pending_refund) = tokio::join!(
+        refund_client.create("full", &fully_refunded_order, json!({ "restock": true })),
+        refund_client.create("fails", &failed_refund_order, json!({ "restock": true })),
+        refund_client.create("pends", &pending_refund_order, json!({ "restock": true })),
     );
-    refunds.refund_in_parts(&split_refund_order).await;
-    refunds.wait_for_refund(&full_refund, "succeeded").await;
-    refunds.wait_for_refund(&pending, "succeeded").await;
-    refunds.wait_for_refund(&failing, "failed").await;
+    refund_client.refund_in_parts(&split_refund_order).await;
+    refund_client.wait_for_refund(&full_refund, "succeeded").await;
+    refund_client.wait_for_refund(&pending_refund, "succeeded").await;
+    refund_client.wait_for_refund(&failing_refund, "failed").await;
 
     provider.wait_until_settled().await;
     let expected = [
-        (&fully_refunded_order, "refunded", PRICE),
-        (&split_refund_order, "refunded", PRICE),
+        (&fully_refunded_order, "refunded", UNIT_PRICE_CENTS),
+        (&split_refund_order, "refunded", UNIT_PRICE_CENTS),
         (&failed_refund_order, "confirmed", 0),
-        (&pending_refund_order, "refunded", PRICE),
-        (&unrefunded, "confirmed", 0),
+        (&pending_refund_order, "refunded", UNIT_PRICE_CENTS),
+        (&unrefunded_order, "confirmed", 0),
     ];
-    for (order, status, refunded) in expected {
-        refunds.wait_for_order(order, status, refunded).await;
+    for (order, status, refunded_amount) in expected {
+        refund_client.wait_for_order(order, status, refunded_amount).await;
     }
     check_consistency(&cluster, &provider.ledger(), &failed_refund_order).await;
     sampler.stop_and_check().await;
@@ -66,7 +72,7 @@ async fn refund_status_follows_provider() {
 
 /// All webhook events about the refund are dropped, so only polling can detect the failure.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn returned_refund_is_detected_without_webhook() {
+async fn late_refund_failure_is_detected_without_webhook() {
     let events = ["refund.*", "charge.*"];
     let faults =
         events.map(|event| format!("[[fault]]\nkind = \"webhook_drop\"\nevent = \"{event}\"\n")).concat();
@@ -75,13 +81,13 @@ async fn returned_refund_is_detected_without_webhook() {
         ClusterSettings { refund_recheck_interval: Some("1s"), ..ClusterSettings::with_provider() };
     let CardPaymentFixture { cluster, provider, checkout, sampler } =
         CardPaymentFixture::start_with(settings, STOCK, |_| faults).await;
-    let customer = Customer::new(PRODUCT, 0, &[TestCard::GOOD]).with_single_request();
+    let customer = Customer::new(PRODUCT_ID, 0, &[TestCard::GOOD]).with_single_request();
     let order = order_of(&checkout.run_all(vec![customer], 1).await[0]);
     provider.wait_until_settled().await;
-    let refunds = RefundClient { cluster: &cluster };
-    let refund = refunds.create("silent", &order, json!({})).await;
-    refunds.wait_for_refund(&refund, "failed").await;
-    refunds.wait_for_order(&order, "confirmed", 0).await;
+    let refund_client = RefundClient { cluster: &cluster };
+    let refund = refund_client.create("silent", &order, json!({})).await;
+    refund_client.wait_for_refund(&refund, "failed").await;
+    refund_client.wait_for_order(&order, "confirmed", 0).await;
     let drop_counts = &provider.fault_counts()[..events.len()];
     assert!(drop_counts.iter().any(|count| *count > 0), "no webhook event was dropped");
     sampler.stop_and_check().await;
@@ -100,10 +106,10 @@ fn order_of(record: &AttemptRecord) -> String {
 /// `returned_order_id` failed afterwards, so the audit must list it as an open alarm.
 async fn check_consistency(cluster: &Cluster, ledger: &[LedgerIntent], returned_order_id: &str) {
     let mut violations = charged_once::violations(ledger);
-    for node in NODES {
+    for node in NODE_IDS {
         wait_until("a node's lists and stock are up to date", TIMEOUT, || async move {
-            let orders = list_orders(&cluster.api, node, PRODUCT).await.unwrap_or_default();
-            let stock = cluster.api.stock(node, PRODUCT).await.unwrap_or_default();
+            let orders = list_orders(&cluster.api, node, PRODUCT_ID).await.unwrap_or_default();
+            let stock = cluster.api.stock(node, PRODUCT_ID).await.unwrap_or_default();
             orders.len() == 5
                 && order_charges::violations(ledger, &orders).is_empty()
                 && (&stock["available"], &stock["held"], &stock["sold"])
@@ -112,7 +118,7 @@ async fn check_consistency(cluster: &Cluster, ledger: &[LedgerIntent], returned_
         .await;
         let audit = cluster.api.audit(node).await.expect("node responds");
         let open_alarms = audit["payments"]["open_alarms"].as_array().expect("JSON array");
-        let listed = list_orders(&cluster.api, node, PRODUCT).await.expect("list orders");
+        let listed = list_orders(&cluster.api, node, PRODUCT_ID).await.expect("list orders");
         let returned_order =
             listed.iter().find(|order| order.id == returned_order_id).expect("order is listed");
         let [alarm] = &open_alarms[..] else {
@@ -155,7 +161,7 @@ impl RefundClient<'_> {
         let part = self.create("part", order, json!({ "amount": 300 })).await;
         self.wait_for_refund(&part, "succeeded").await;
         self.wait_for_order(order, "partially_refunded", 300).await;
-        let too_much = self.post("too-much", order, json!({ "amount": PRICE })).await;
+        let too_much = self.post("too-much", order, json!({ "amount": UNIT_PRICE_CENTS })).await;
         assert!(
             (400..500).contains(&too_much.status),
             "a refund above the remaining amount should be refused: {too_much:?}"
@@ -178,9 +184,10 @@ impl RefundClient<'_> {
         .await;
     }
 
-    async fn wait_for_order(&self, order: &str, status: &str, refunded: u64) {
+    async fn wait_for_order(&self, order: &str, status: &str, refunded_amount: u64) {
         let condition = |response: &ApiResponse| {
-            response.str_field("status") == status && response.body["refunded_amount"] == json!(refunded)
+            response.str_field("status") == status
+                && response.body["refunded_amount"] == json!(refunded_amount)
         };
         self.wait_for(&format!("/v1/orders/{order}"), condition, status).await;
     }

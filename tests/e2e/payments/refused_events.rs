@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use cluster::{
-    ApiRequest, CardPaymentFixture, Cluster, PRODUCT, PROVIDER_WEBHOOK_PATH, ProviderSimulator, TestCard,
+    ApiRequest, CardPaymentFixture, Cluster, PRODUCT_ID, PROVIDER_WEBHOOK_PATH, ProviderSimulator, TestCard,
     http_client_builder, provider_event_body, stripe_signature,
 };
 use serde_json::{Value, json};
@@ -18,8 +18,8 @@ const UNKNOWN_RESERVATION: &str = "0193a0c0-7000-7a3b-8000-3f0c5a1d2e4f";
 async fn unknown_and_invalid_events_change_nothing() {
     let CardPaymentFixture { cluster, provider, .. } = CardPaymentFixture::start(2, "").await;
     let client = ShopClient { cluster: &cluster };
-    let held = client.reserve("alice", PRODUCT).await;
-    let before = client.observable_state("alice", &held).await;
+    let reservation_id = client.reserve("alice", PRODUCT_ID).await;
+    let state_before = client.observable_state("alice", &reservation_id).await;
     let intent =
         |metadata: Value| json!({ "object": "payment_intent", "id": "pi_unknown", "metadata": metadata });
     for (number, object) in [
@@ -27,7 +27,7 @@ async fn unknown_and_invalid_events_change_nothing() {
         intent(json!({ "reservation": "of another shop" })),
         intent(json!({ "reservation": UNKNOWN_RESERVATION })),
         // This reservation exists, but has no payment.
-        intent(json!({ "reservation": held })),
+        intent(json!({ "reservation": reservation_id })),
     ]
     .into_iter()
     .enumerate()
@@ -40,12 +40,12 @@ async fn unknown_and_invalid_events_change_nothing() {
         )
         .await;
         assert_eq!(response, (200, String::new()), "{event}");
-        assert_eq!(event_count(&cluster, "unknown").await, number as u64 + 1, "{event}");
+        assert_eq!(webhook_count(&cluster, "unknown").await, number as u64 + 1, "{event}");
     }
     let forged = provider_event_body(
         "evt_forged",
         "payment_intent.succeeded",
-        &intent(json!({ "reservation": held })),
+        &intent(json!({ "reservation": reservation_id })),
     );
     let (status, problem) =
         post_event(&cluster, &stripe_signature("whsec_guessed", &forged, Duration::ZERO), forged).await;
@@ -58,16 +58,18 @@ async fn unknown_and_invalid_events_change_nothing() {
     )
     .await;
     assert!(status == 413 && problem.contains("\"invalid_request\""), "{status} {problem}");
-    assert_eq!((event_count(&cluster, "refused").await, event_count(&cluster, "taken").await), (2, 0));
+    assert_eq!((webhook_count(&cluster, "refused").await, webhook_count(&cluster, "taken").await), (2, 0));
 
-    assert_eq!(client.observable_state("alice", &held).await, before);
+    assert_eq!(client.observable_state("alice", &reservation_id).await, state_before);
     assert_eq!(client.send(&ApiRequest::get("/v1/orders").with_admin_token()).await.body["data"], json!([]));
     assert_eq!(
-        client.pay("alice", &held, "card", TestCard::GOOD.payment_method).await.status,
+        client.pay("alice", &reservation_id, "card", TestCard::GOOD.payment_method).await.status,
         202,
         "the hold should still be payable"
     );
-    client.wait_for("alice", &held, |reservation| reservation["status"] == "paid").await;
+    client
+        .wait_for_reservation("alice", &reservation_id, |reservation| reservation["status"] == "paid")
+        .await;
     provider.wait_until_settled().await;
 }
 
@@ -84,7 +86,7 @@ async fn post_event(cluster: &Cluster, signature: &str, event: String) -> (u16, 
     (response.status().as_u16(), response.text().await.expect("read response body"))
 }
 
-async fn event_count(cluster: &Cluster, outcome: &str) -> u64 {
+async fn webhook_count(cluster: &Cluster, outcome: &str) -> u64 {
     let label = format!("outcome=\"{outcome}\"");
     cluster.api.metric_sum(1, "flashsale_webhooks_total", &label).await.expect("node responds")
 }

@@ -2,11 +2,11 @@
 //! error code and have no other effect.
 
 use cluster::{
-    ApiRequest, CardPaymentFixture, NODES, PRODUCT, Product, ProviderSimulator, TestCard, wait_until,
+    ApiRequest, CardPaymentFixture, NODE_IDS, PRODUCT_ID, Product, ProviderSimulator, TestCard, wait_until,
 };
 use serde_json::{Value, json};
 
-use crate::payments::client::{ShopClient, TIMEOUT, assert_refused};
+use crate::payments::client::{PAYMENT_WAIT_TIMEOUT, ShopClient, assert_refused};
 
 /// Makes the provider refuse three payments. The first is too small after currency conversion, the second has
 /// an unsupported currency, and the third fails at confirmation.
@@ -34,7 +34,7 @@ const REFUSAL_FAULTS: &str = r#"
 async fn request_failure_is_logged_and_does_not_count_toward_attempt_limit() {
     let CardPaymentFixture { cluster, provider, .. } = CardPaymentFixture::start(2, REFUSAL_FAULTS).await;
     let client = ShopClient { cluster: &cluster };
-    let held = client.reserve("alice", PRODUCT).await;
+    let held = client.reserve("alice", PRODUCT_ID).await;
     let declined = |code: &str| json!({ "code": "payment_declined", "decline_code": code });
     let tries = [
         (TestCard::GOOD.payment_method, request_failed_error()),
@@ -53,12 +53,15 @@ async fn request_failure_is_logged_and_does_not_count_toward_attempt_limit() {
         "conflict",
     );
     assert_eq!(provider.fault_counts(), [1, 1, 1]);
-    assert!(provider.ledger().iter().all(|intent| intent.captured == 0 && !intent.is_uncaptured()));
-    let stock = client.send(&ApiRequest::get(format!("/v1/products/{PRODUCT}"))).await.body;
-    assert_eq!((&stock["current_stock"]["held"], &stock["current_stock"]["sold"]), (&json!(1), &json!(0)));
+    assert!(provider.ledger().iter().all(|intent| intent.captured_amount == 0 && !intent.is_uncaptured()));
+    let product = client.send(&ApiRequest::get(format!("/v1/products/{PRODUCT_ID}"))).await.body;
+    assert_eq!(
+        (&product["current_stock"]["held"], &product["current_stock"]["sold"]),
+        (&json!(1), &json!(0))
+    );
 
     let mut failures = 0;
-    for node in NODES {
+    for node in NODE_IDS {
         let count = cluster.api.metric_sum(node, "flashsale_payment_request_failures_total", "").await;
         failures += count.expect("node responds");
     }
@@ -73,11 +76,11 @@ async fn request_failure_is_logged_and_does_not_count_toward_attempt_limit() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn request_failures_end_after_ten_tries() {
+async fn payment_is_refused_after_ten_failed_provider_requests() {
     let faults = "[[fault]]\nkind = \"refuse\"\nstep = \"create\"\n";
     let CardPaymentFixture { cluster, provider, .. } = CardPaymentFixture::start(2, faults).await;
     let client = ShopClient { cluster: &cluster };
-    let held = client.reserve("alice", PRODUCT).await;
+    let held = client.reserve("alice", PRODUCT_ID).await;
     for number in 1..=10 {
         assert_eq!(
             pay_expecting_failure(&client, &held, number, TestCard::GOOD.payment_method).await,
@@ -101,7 +104,7 @@ fn request_failed_error() -> Value {
 async fn pay_expecting_failure(client: &ShopClient<'_>, held: &str, number: u8, card: &str) -> Value {
     let started = client.pay("alice", held, &format!("card-{number}"), card).await;
     assert_eq!((started.status, started.str_field("status")), (202, "paying"), "{started:?}");
-    let view = client.wait_for("alice", held, |view| view["status"] != "paying").await;
+    let view = client.wait_for_reservation("alice", held, |view| view["status"] != "paying").await;
     let payment = &view["payment"];
     assert_eq!(
         (&view["status"], &payment["status"], &payment["try"]),
@@ -116,19 +119,19 @@ async fn finished_or_other_buyers_reservation_cannot_be_paid() {
     let CardPaymentFixture { cluster, provider, .. } = CardPaymentFixture::start(4, "").await;
     let client = ShopClient { cluster: &cluster };
     cluster.api.put_product(&Product::new("brief", 1).with_provider_payment().with_hold_seconds(1)).await;
-    let brief = client.reserve("bob", "brief").await;
+    let short_lived = client.reserve("bob", "brief").await;
     let [held, paid, cancelled] = [
-        client.reserve("alice", PRODUCT).await,
-        client.reserve("bob", PRODUCT).await,
-        client.reserve("carol", PRODUCT).await,
+        client.reserve("alice", PRODUCT_ID).await,
+        client.reserve("bob", PRODUCT_ID).await,
+        client.reserve("carol", PRODUCT_ID).await,
     ];
     assert_eq!(client.pay("bob", &paid, "card", TestCard::GOOD.payment_method).await.status, 202);
-    client.wait_for("bob", &paid, |view| view["status"] == "paid").await;
+    client.wait_for_reservation("bob", &paid, |view| view["status"] == "paid").await;
     assert_eq!(
         client.send(&cluster::cancel_request(&cancelled, "carol")).await.str_field("status"),
         "cancelled"
     );
-    client.wait_for("bob", &brief, |view| view["status"] == "expired").await;
+    client.wait_for_reservation("bob", &short_lived, |view| view["status"] == "expired").await;
     provider.wait_until_settled().await;
     wait_for_capture(&client, "bob", &paid).await;
 
@@ -137,10 +140,10 @@ async fn finished_or_other_buyers_reservation_cannot_be_paid() {
         ("bob", &paid, "bob", 409, "conflict", json!("paid")),
         ("bob", &paid, "alice", 404, "not_found", Value::Null),
         ("carol", &cancelled, "carol", 409, "conflict", json!("cancelled")),
-        ("bob", &brief, "bob", 410, "reservation_expired", Value::Null),
+        ("bob", &short_lived, "bob", 410, "reservation_expired", Value::Null),
     ] {
         let before = client.observable_state(holder, reservation).await;
-        for node in NODES {
+        for node in NODE_IDS {
             let request = cluster::pay_request(
                 reservation,
                 payer,
@@ -165,7 +168,7 @@ async fn only_one_of_two_concurrent_payments_starts() {
     let faults = "[[fault]]\nkind = \"delay_before\"\nstep = \"confirm\"\nmilliseconds = 1000\n";
     let CardPaymentFixture { cluster, provider, .. } = CardPaymentFixture::start(2, faults).await;
     let client = ShopClient { cluster: &cluster };
-    let held = client.reserve("alice", PRODUCT).await;
+    let held = client.reserve("alice", PRODUCT_ID).await;
     let [first, second] =
         ["left", "right"].map(|key| cluster::pay_request(&held, "alice", key, TestCard::GOOD.payment_method));
     let (first, second) = tokio::join!(cluster.api.call(1, &first), cluster.api.call(2, &second));
@@ -174,7 +177,7 @@ async fn only_one_of_two_concurrent_payments_starts() {
     assert_eq!((responses[0].status, responses[0].str_field("status")), (202, "paying"), "{responses:?}");
     assert_refused(&responses[1], 409, "conflict");
     assert_eq!(responses[1].str_field("current_status"), "paying");
-    let paid = client.wait_for("alice", &held, |view| view["status"] == "paid").await;
+    let paid = client.wait_for_reservation("alice", &held, |view| view["status"] == "paid").await;
     assert_eq!(paid["payment"]["try"], 1);
     provider.wait_until_settled().await;
     assert_eq!(charge_counts(&provider), [1]);
@@ -188,7 +191,7 @@ async fn wait_for_capture(client: &ShopClient<'_>, buyer: &str, reservation: &st
         .expect("reservation has an order")
         .to_owned();
     let request = ApiRequest::get(format!("/v1/orders/{order}")).buyer(buyer);
-    wait_until("the order is captured", TIMEOUT, || async {
+    wait_until("the order is captured", PAYMENT_WAIT_TIMEOUT, || async {
         client.send(&request).await.str_field("capture") == "captured"
     })
     .await;

@@ -22,14 +22,14 @@ async fn price_limits_match_provider() {
                 .expect("currency is supported");
         let highest = (max / step * step).min(engine::limits::UNIT_PRICE_MAX);
         // Rotate through the simulated provider's four accounts to stay below their rate limits.
-        let key =
+        let secret_key =
             simulator::Account::numbered(u16::try_from(number % 4 + 1).expect("account number fits in u16"))
                 .secret_key;
         for amount in [min - step, min, highest, max + 1] {
             let form = format!("amount={amount}&currency={currency}");
-            let charged = provider_api.post(&key, "/v1/payment_intents", &form).await;
+            let intent_response = provider_api.post(&secret_key, "/v1/payment_intents", &form).await;
             let is_valid = (min..=max).contains(&amount);
-            assert_eq!(charged.status == 200, is_valid, "{amount} {currency}: {charged:?}");
+            assert_eq!(intent_response.status == 200, is_valid, "{amount} {currency}: {intent_response:?}");
             if amount <= engine::limits::UNIT_PRICE_MAX {
                 let put = put_priced_product(&client, currency, amount, currency).await;
                 assert_eq!(put.is_success(), is_valid, "{amount} {currency}: {put:?}");
@@ -49,7 +49,7 @@ async fn price_limits_match_provider() {
     check_minimum_price(&cluster, &client).await;
     provider.wait_until_settled().await;
     assert!(
-        provider.ledger().iter().any(|intent| intent.captured == 50),
+        provider.ledger().iter().any(|intent| intent.captured_amount == 50),
         "the minimum price should be captured"
     );
 }
@@ -60,7 +60,7 @@ async fn check_minimum_price(cluster: &Cluster, client: &ShopClient<'_>) {
     assert_eq!(product.status, 201, "{product:?}");
     let held = client.reserve("alice", "cheapest").await;
     assert_eq!(client.pay("alice", &held, "card", TestCard::GOOD.payment_method).await.status, 202);
-    client.wait_for("alice", &held, |reservation| reservation["status"] == "paid").await;
+    client.wait_for_reservation("alice", &held, |reservation| reservation["status"] == "paid").await;
     assert!(cluster.api.audit(1).await.expect("node responds")["ok"].as_bool().unwrap_or(false));
 }
 

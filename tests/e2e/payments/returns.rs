@@ -3,7 +3,7 @@
 use cluster::TestCard;
 use serde_json::json;
 
-use crate::payments::shop::{
+use crate::payments::shared_cluster::{
     BUYER, ChangeDetection, TestShop, assert_contains, assert_problem, assert_response,
 };
 
@@ -19,8 +19,8 @@ async fn returned_units_are_restocked_once() {
     assert_problem(&shop.return_units(&uncaptured.id, 1).await, 409, "capture");
 
     tokio::join!(
-        Box::pin(return_frees_stock_and_limit(&shop)),
-        Box::pin(refund_restocks_remainder(&shop)),
+        Box::pin(return_frees_stock_and_buyer_limit(&shop)),
+        Box::pin(refund_restocks_unreturned_units(&shop)),
         Box::pin(return_during_pending_refund(&shop)),
     );
     hold.wait_for_capture().await;
@@ -29,7 +29,7 @@ async fn returned_units_are_restocked_once() {
     shop.check_consistency().await;
 }
 
-async fn return_frees_stock_and_limit(shop: &TestShop) {
+async fn return_frees_stock_and_buyer_limit(shop: &TestShop) {
     let order = shop.buy("limited", 3).await;
     assert_response(&shop.reserve("limited", BUYER, 1).await, 403, json!({ "code": "limit_reached" }));
     let request = cluster::return_units_request(&order.id, "first-return", 1);
@@ -54,7 +54,7 @@ async fn return_frees_stock_and_limit(shop: &TestShop) {
     assert_contains(&shop.get(&order.path).await, expected);
 }
 
-async fn refund_restocks_remainder(shop: &TestShop) {
+async fn refund_restocks_unreturned_units(shop: &TestShop) {
     let order = shop.buy("remainder", 3).await;
     assert_response(&shop.refund(&order, json!({ "amount": 1_000 })).await, 202, json!({}));
     assert_response(&shop.return_units(&order.id, 1).await, 201, json!({}));

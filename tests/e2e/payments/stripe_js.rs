@@ -4,14 +4,14 @@
 use std::time::Duration;
 
 use cluster::{
-    ApiRequest, ApiResponse, CardPaymentFixture, Cluster, ClusterSettings, NODES, PRODUCT, ProviderApi,
+    ApiRequest, ApiResponse, CardPaymentFixture, Cluster, ClusterSettings, NODE_IDS, PRODUCT_ID, ProviderApi,
     wait_until_some,
 };
 use reqwest::Method;
 use serde_json::{Value, json};
 
 const BUYER: &str = "alice";
-const CARD: &str = "pm_card_authenticationRequired";
+const AUTHENTICATION_REQUIRED_CARD: &str = "pm_card_authenticationRequired";
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The most verbose log filter for flashsale's own crates.
 const LOG_FILTER: &str = "flashsale=trace,gateway=trace,payment=trace,engine=trace,node=debug,raft=debug";
@@ -22,22 +22,26 @@ async fn stripe_js_completes_authentication_in_page() {
     let CardPaymentFixture { cluster, provider, .. } =
         CardPaymentFixture::start_with(settings, 2, |_| String::new()).await;
     let browser = ProviderApi::new(&cluster);
-    let body = json!({ "quantity": 1, "payment_method": CARD, "return_url": null });
-    let bought = send(&cluster, Method::POST, &format!("/v1/products/{PRODUCT}/purchases"), Some(body)).await;
+    let body = json!({ "quantity": 1, "payment_method": AUTHENTICATION_REQUIRED_CARD, "return_url": null });
+    let bought =
+        send_as_buyer(&cluster, Method::POST, &format!("/v1/products/{PRODUCT_ID}/purchases"), Some(body))
+            .await;
     assert_eq!(bought.status, 202, "{bought:?}");
     let path = format!("/v1/reservations/{}", bought.str_field("id"));
-    let waiting =
-        wait_for(&cluster, &path, |reservation| reservation["payment"]["status"] == "requires_action").await;
+    let waiting = wait_for_reservation(&cluster, &path, |reservation| {
+        reservation["payment"]["status"] == "requires_action"
+    })
+    .await;
     let action = &waiting["payment"]["next_action"];
     assert_eq!(action["type"], "use_stripe_sdk", "{waiting}");
     let secret = action["client_secret"].as_str().expect("action has a client secret").to_owned();
     check_secret_hidden(&cluster, &path, &secret).await;
 
     handle_next_action(&cluster, &browser, &secret).await;
-    let paid = wait_for(&cluster, &path, |reservation| reservation["status"] == "paid").await;
+    let paid = wait_for_reservation(&cluster, &path, |reservation| reservation["status"] == "paid").await;
     assert_eq!((&paid["payment"]["try"], &paid["payment"]["next_action"]), (&json!(1), &Value::Null));
     provider.wait_until_settled().await;
-    assert_eq!(provider.ledger().iter().map(|intent| intent.captured).collect::<Vec<_>>(), [1_000]);
+    assert_eq!(provider.ledger().iter().map(|intent| intent.captured_amount).collect::<Vec<_>>(), [1_000]);
     assert!(
         cluster.nodes.iter().all(|node| node.count_in_log(&secret) == 0),
         "a node logged the client secret"
@@ -50,7 +54,7 @@ async fn stripe_js_completes_authentication_in_page() {
 
 /// Imitates `stripe.handleNextAction({ clientSecret })`, using only data available to the merchant's page.
 async fn handle_next_action(cluster: &Cluster, browser: &ProviderApi, secret: &str) {
-    let config = send(cluster, Method::GET, "/v1/payment-config", None).await;
+    let config = send_as_buyer(cluster, Method::GET, "/v1/payment-config", None).await;
     let key = config.str_field("publishable_key");
     let (intent, _) = secret.split_once("_secret_").expect("client secret starts with the intent id");
     let path = format!("/v1/payment_intents/{intent}?client_secret={secret}");
@@ -65,8 +69,8 @@ async fn handle_next_action(cluster: &Cluster, browser: &ProviderApi, secret: &s
 /// Checks on every node that admins see the type of the payment's `next_action`, but not the data needed to
 /// complete that action.
 async fn check_secret_hidden(cluster: &Cluster, path: &str, secret: &str) {
-    for node in NODES {
-        for path in [path, "/v1/reservations", &format!("/v1/products/{PRODUCT}/reservations")] {
+    for node in NODE_IDS {
+        for path in [path, "/v1/reservations", &format!("/v1/products/{PRODUCT_ID}/reservations")] {
             let request = ApiRequest::get(path).with_admin_token();
             let description = format!("node {node} shows the pending action at {path}");
             let text = wait_until_some(&description, TIMEOUT, || async {
@@ -79,15 +83,15 @@ async fn check_secret_hidden(cluster: &Cluster, path: &str, secret: &str) {
     }
 }
 
-async fn send(cluster: &Cluster, method: Method, path: &str, body: Option<Value>) -> ApiResponse {
+async fn send_as_buyer(cluster: &Cluster, method: Method, path: &str, body: Option<Value>) -> ApiResponse {
     let request =
         ApiRequest { body, ..ApiRequest::new(method, path).buyer(BUYER).idempotency_key("only-one") };
     cluster.api.call(1, &request).await
 }
 
-async fn wait_for(cluster: &Cluster, path: &str, condition: impl Fn(&Value) -> bool) -> Value {
+async fn wait_for_reservation(cluster: &Cluster, path: &str, condition: impl Fn(&Value) -> bool) -> Value {
     wait_until_some(path, TIMEOUT, || async {
-        let reservation = send(cluster, Method::GET, path, None).await.body;
+        let reservation = send_as_buyer(cluster, Method::GET, path, None).await.body;
         condition(&reservation).then_some(reservation)
     })
     .await

@@ -8,26 +8,29 @@ use futures_util::future::join_all;
 use serde_json::{Value, json};
 use simulator::IntentStatus;
 
-use crate::payments::shop::{BUYER, ChangeDetection, Hold, TestShop, assert_contains, assert_response};
+use crate::payments::shared_cluster::{
+    BUYER, ChangeDetection, Hold, TestShop, assert_contains, assert_response,
+};
 
 /// The time that a buyer has to authorize a payment. The cluster polls the payment intent at growing
 /// intervals, which reach at least four seconds by the deadline. These polls can therefore miss a challenge
 /// that is passed just before the deadline.
 const PAYMENT_WINDOW: &str = "9s";
 const TIME_BEFORE_DEADLINE: Duration = Duration::from_secs(2);
-const LATE_BUYERS: usize = 12;
+const LATE_BUYER_COUNT: usize = 12;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn challenge_ends_by_buyer_or_deadline() {
+async fn challenge_ends_when_passed_abandoned_or_timed_out() {
     let settings =
         ClusterSettings { payment_window: Some(PAYMENT_WINDOW), ..ClusterSettings::with_provider() };
     let shop = TestShop::start_with(settings, ChangeDetection::Disabled, "").await;
     tokio::join!(
         join_all(
-            (0..LATE_BUYERS).map(|number| challenge_passed_just_before_deadline_is_captured(&shop, number))
+            (0..LATE_BUYER_COUNT)
+                .map(|number| challenge_passed_just_before_deadline_is_captured(&shop, number))
         ),
         Box::pin(unanswered_challenge_times_out(&shop)),
-        Box::pin(abandons_and_pays_with_another_card(&shop)),
+        Box::pin(buyer_can_abandon_challenge_and_pay_with_another_card(&shop)),
         Box::pin(abandoning_counts_towards_attempt_limit(&shop)),
     );
     shop.check_consistency().await;
@@ -44,7 +47,7 @@ async fn challenge_passed_just_before_deadline_is_captured(shop: &TestShop, numb
     let respond_at = payment_deadline(&hold.read_as_buyer().await) - TIME_BEFORE_DEADLINE;
     let_time_pass(respond_at.duration_since(SystemTime::now()).unwrap_or_default()).await;
     shop.provider_api.post("", &challenge, "outcome=succeed").await;
-    assert_eq!(hold.wait_for_capture().await.intent.captured, 1_000);
+    assert_eq!(hold.wait_for_capture().await.intent.captured_amount, 1_000);
 }
 
 async fn unanswered_challenge_times_out(shop: &TestShop) {
@@ -56,7 +59,7 @@ async fn unanswered_challenge_times_out(shop: &TestShop) {
     assert_eq!(intent_statuses(shop, &hold), [IntentStatus::Canceled]);
 }
 
-async fn abandons_and_pays_with_another_card(shop: &TestShop) {
+async fn buyer_can_abandon_challenge_and_pay_with_another_card(shop: &TestShop) {
     let hold = shop.create_product_and_hold("abandoned", json!({}), 1).await;
     let abandon = cluster::abandon_payment_request(&hold.id, BUYER);
     assert_response(&shop.send(&abandon).await, 409, json!({ "code": "conflict" }));

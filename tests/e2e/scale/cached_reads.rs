@@ -4,8 +4,8 @@
 use std::time::{Duration, SystemTime};
 
 use cluster::{
-    ApiRequest, Cluster, ClusterSettings, PRICE, Product, ReserveAttempt, confirm_request, wait_until,
-    wait_until_some,
+    ApiRequest, Cluster, ClusterSettings, Product, ReservationRequest, UNIT_PRICE_CENTS, confirm_request,
+    wait_until, wait_until_some,
 };
 use http::Method;
 use serde_json::{Value, json};
@@ -13,11 +13,11 @@ use serde_json::{Value, json};
 use crate::streams::EventStream;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
-const GATEWAY: u64 = 4;
+const GATEWAY_NODE_ID: u64 = 4;
 
 async fn poll_gateway_until(cluster: &Cluster, path: &str, condition: impl Fn(&Value) -> bool) -> Value {
     let request = ApiRequest::get(path).with_admin_token();
-    let read = async || cluster.api.try_fetch_json(GATEWAY, &request).await.filter(&condition);
+    let read = async || cluster.api.try_fetch_json(GATEWAY_NODE_ID, &request).await.filter(&condition);
     wait_until_some("the gateway returns the expected values", TIMEOUT, read).await
 }
 
@@ -48,7 +48,8 @@ async fn check_queue_and_draw(cluster: &Cluster) {
             poll_gateway_until(cluster, path, |stats| stats["sale"]["queue"]["waiting"] == waiting).await;
         }
     }
-    let place = api.try_fetch_json(GATEWAY, &ApiRequest::get("/v1/groups/hat/queue").buyer("bob")).await;
+    let place =
+        api.try_fetch_json(GATEWAY_NODE_ID, &ApiRequest::get("/v1/groups/hat/queue").buyer("bob")).await;
     assert_eq!(place.expect("the gateway finds the buyer")["status"], "waiting");
 
     let path = "/v1/groups/cap/draw/proof";
@@ -58,12 +59,13 @@ async fn check_queue_and_draw(cluster: &Cluster) {
 
 #[tokio::test]
 async fn gateway_serves_cached_reads() {
-    let mut cluster = Cluster::start(ClusterSettings { gateways: 1, ..ClusterSettings::light_load() }).await;
-    let (api, address) = (cluster.api.clone(), cluster.ports.http(GATEWAY));
+    let mut cluster =
+        Cluster::start(ClusterSettings { gateway_count: 1, ..ClusterSettings::light_load() }).await;
+    let (api, address) = (cluster.api.clone(), cluster.ports.http(GATEWAY_NODE_ID));
     start_draw(&cluster).await;
     api.put_product(&Product::new("shoe", 10)).await;
     let listed = api
-        .try_fetch_json(GATEWAY, &ApiRequest::get("/v1/products?consistent=true").with_admin_token())
+        .try_fetch_json(GATEWAY_NODE_ID, &ApiRequest::get("/v1/products?consistent=true").with_admin_token())
         .await;
     let listed = listed.expect("the gateway lists the products");
     assert_eq!([&listed["data"][0]["id"], &listed["data"][1]["id"]], ["cap", "shoe"]);
@@ -71,33 +73,33 @@ async fn gateway_serves_cached_reads() {
 
     // The gateway fills its cache from one of the three nodes. Killing each node in turn therefore forces the
     // gateway to switch nodes, and the streams must survive that.
-    let mut stock = EventStream::open(address, "/v1/products/shoe/stock/stream", "").await;
+    let mut stock_stream = EventStream::open(address, "/v1/products/shoe/stock/stream", "").await;
     for node in 1..=3 {
         cluster.kill(&[node]);
-        let (buyer, other) = (format!("buyer-{node}"), node % 3 + 1);
-        let held = api.call(other, &ReserveAttempt::new("shoe", &buyer, "key").request()).await;
-        stock.wait_for("held", 1).await;
+        let (buyer, other_node) = (format!("buyer-{node}"), node % 3 + 1);
+        let held = api.call(other_node, &ReservationRequest::new("shoe", &buyer, "key").request()).await;
+        stock_stream.wait_for("held", 1).await;
         // The stream URL contains an access token that another node signed, and the gateway must accept it.
-        let mut reservation = EventStream::open(address, held.str_field("stream_url"), "").await;
-        reservation.wait_for("status", "held").await;
-        assert!(api.call(other, &confirm_request(held.str_field("id"), &buyer)).await.is_success());
-        reservation.wait_for("status", "paid").await;
-        stock.wait_for("sold", node).await;
+        let mut reservation_stream = EventStream::open(address, held.str_field("stream_url"), "").await;
+        reservation_stream.wait_for("status", "held").await;
+        assert!(api.call(other_node, &confirm_request(held.str_field("id"), &buyer)).await.is_success());
+        reservation_stream.wait_for("status", "paid").await;
+        stock_stream.wait_for("sold", node).await;
         cluster.start_and_wait(&[node]).await;
     }
 
     // A restarted gateway reports ready only once it has cached every product, so its first statistics must
     // be complete.
-    cluster.kill(&[GATEWAY]);
-    cluster.start_node(GATEWAY);
-    wait_until("the gateway is ready", TIMEOUT, async || api.is_ready(GATEWAY).await).await;
+    cluster.kill(&[GATEWAY_NODE_ID]);
+    cluster.start_node(GATEWAY_NODE_ID);
+    wait_until("the gateway is ready", TIMEOUT, async || api.is_ready(GATEWAY_NODE_ID).await).await;
     let stats = api
-        .try_fetch_json(GATEWAY, &ApiRequest::get("/v1/stats").with_admin_token())
+        .try_fetch_json(GATEWAY_NODE_ID, &ApiRequest::get("/v1/stats").with_admin_token())
         .await
         .expect("statistics");
     assert_eq!(stats["sale"]["products"], 3);
     poll_gateway_until(&cluster, "/v1/stats?group=shoe", |stats| {
-        stats["sale"]["revenue"][0]["amount"] == 3 * PRICE
+        stats["sale"]["revenue"][0]["amount"] == 3 * UNIT_PRICE_CENTS
     })
     .await;
 }

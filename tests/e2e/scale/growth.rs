@@ -5,7 +5,7 @@ use std::future::ready;
 use std::time::Duration;
 
 use cluster::{
-    ApiRequest, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODES, NodeRole, Product, wait_until,
+    ApiRequest, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODE_IDS, NodeRole, Product, wait_until,
     wait_until_some,
 };
 use serde_json::{Value, json};
@@ -15,9 +15,9 @@ use crate::archive::backdated_sale::{BackdatedSale, files_under, id_of};
 const TIMEOUT: Duration = Duration::from_secs(40);
 
 async fn start_sale(cluster: &Cluster) -> BuyerLoad {
-    let profile = LoadProfile { buyers: 4, ..LoadProfile::default() };
-    let load = BuyerLoad::start_sampled(cluster, Product::new("shoe", 40), profile).await;
-    load.wait_for_grants(20).await;
+    let profile = LoadProfile { buyer_count: 4, ..LoadProfile::default() };
+    let load = BuyerLoad::start_with_stock_sampling(cluster, Product::new("shoe", 40), profile).await;
+    load.wait_for_reserved_units(20).await;
     load
 }
 
@@ -46,8 +46,8 @@ async fn assert_refused(cluster: &Cluster, args: &str, expected: &[&str]) {
 #[tokio::test]
 async fn one_node_grows_to_three_and_six_during_a_sale() {
     let settings = ClusterSettings {
-        nodes: 1,
-        shards: 6,
+        storage_node_count: 1,
+        shard_count: 6,
         has_zones: true,
         spare_nodes: &[2, 3, 4, 5, 6, 7],
         ..ClusterSettings::with_small_log()
@@ -55,7 +55,7 @@ async fn one_node_grows_to_three_and_six_during_a_sale() {
     let mut cluster = Cluster::start(settings).await;
     let load = start_sale(&cluster).await;
 
-    cluster.start_joining(&[2, 3], NodeRole::Storage).await;
+    cluster.start_joining_nodes(&[2, 3], NodeRole::Storage).await;
     assert!(!cluster.api.is_ready(2).await, "node 2 must not be ready before it is added");
     let plan =
         cluster.run_cli(&[1], &format!("{} --replicas 3 --dry-run", cluster.add_node_args(&[2, 3]))).await;
@@ -66,14 +66,14 @@ async fn one_node_grows_to_three_and_six_during_a_sale() {
         run.stderr.contains("of 6 shards moved") && run.stdout.contains("done: add nodes 2, 3"),
         "{run:?}"
     );
-    assert_eq!(cluster.voters_by_shard().await, vec![NODES.to_vec(); 6]);
+    assert_eq!(cluster.voters_by_shard().await, vec![NODE_IDS.to_vec(); 6]);
     cluster.kill(&[1]);
-    load.wait_for_grants(20).await;
+    load.wait_for_reserved_units(20).await;
     // Node 1's configuration file still lists node 1 as the only node.
     cluster.start_node(1);
     cluster.wait_for_cluster_change().await;
 
-    cluster.start_joining(&[4, 5, 6], NodeRole::Storage).await;
+    cluster.start_joining_nodes(&[4, 5, 6], NodeRole::Storage).await;
     let result = cluster.add_nodes(&[4, 5, 6], "--json").await.json();
     assert_eq!((&result["type"], &result["done"]), (&json!("add_nodes"), &json!(true)));
     let voters = cluster.voters_by_shard().await;
@@ -86,14 +86,14 @@ async fn one_node_grows_to_three_and_six_during_a_sale() {
         async || cluster.api.leaders(6).await.into_iter().flatten().collect::<BTreeSet<_>>().len();
     wait_until("every node leads a shard", TIMEOUT, async || leader_count().await == 6).await;
 
-    cluster.start_joining(&[7], NodeRole::Gateway).await;
+    cluster.start_joining_nodes(&[7], NodeRole::Gateway).await;
     cluster.add_nodes(&[7], "").await;
     let gateway = &cluster_status(&cluster, 1).await["nodes"][6];
     assert_eq!((&gateway["role"], &gateway["zone"]), (&json!("gateway"), &json!("zone-0")));
     let plan = cluster.run_cli(&[7], "cluster rebalance --dry-run").await;
     assert!(plan.stdout.contains("no replica moves"), "{plan:?}");
     assert_eq!(cluster.voters_by_shard().await, voters);
-    load.wait_for_grants(20).await;
+    load.wait_for_reserved_units(20).await;
     load.stop_and_check(&cluster).await;
 }
 
@@ -119,13 +119,13 @@ async fn assert_archive_and_journal(sale: &BackdatedSale, orders: &[Value], even
             let request = ApiRequest::get(format!("/v1/orders/{}", id_of(order))).with_admin_token();
             assert_eq!(sale.read_from(node, &request).await, *order, "node {node}");
         }
-        let has_events = async || cluster.events(node).await.is_some_and(|served| served == events);
+        let has_events = async || cluster.fetch_all_events(node).await.is_some_and(|served| served == events);
         wait_until(&format!("node {node} serves every event"), TIMEOUT, has_events).await;
     }
 }
 
 #[tokio::test]
-async fn journal_and_archive_follow_replica_moves() {
+async fn event_and_order_files_move_with_their_replicas() {
     let mut sale =
         BackdatedSale::start(ClusterSettings { spare_nodes: &[4], ..ClusterSettings::light_load() }).await;
     let ids = [0, 1, 2].map(|shard| Product::on_shard(shard, "shoe", 1).id);
@@ -136,10 +136,11 @@ async fn journal_and_archive_follow_replica_moves() {
     }
     let orders = sale.all_orders(1).await;
     sale.archive_and_advance_clocks(&products, 3).await;
-    let events = wait_until_some("node 1 serves the events", TIMEOUT, || sale.cluster.events(1)).await;
+    let events =
+        wait_until_some("node 1 serves the events", TIMEOUT, || sale.cluster.fetch_all_events(1)).await;
     assert!(events.len() > orders.len(), "{events:?}");
 
-    sale.cluster.start_joining(&[4], NodeRole::Storage).await;
+    sale.cluster.start_joining_nodes(&[4], NodeRole::Storage).await;
     sale.cluster.add_nodes(&[4], "").await;
     let voters = sale.cluster.voters_by_shard().await;
     assert_eq!(voters.iter().filter(|voters| voters.contains(&4)).count(), 2, "{voters:?}");
@@ -147,7 +148,7 @@ async fn journal_and_archive_follow_replica_moves() {
 
     sale.cluster.remove_node(4).await;
     assert_eq!(sale.cluster.node(4).wait_for_exit().await.code(), Some(1));
-    assert_eq!(sale.cluster.voters_by_shard().await, vec![NODES.to_vec(); 3]);
+    assert_eq!(sale.cluster.voters_by_shard().await, vec![NODE_IDS.to_vec(); 3]);
     assert_archive_and_journal(&sale, &orders, &events).await;
     sale.assert_clean_audit().await;
 }
@@ -158,11 +159,11 @@ async fn change_resumes_after_a_crash_and_a_lost_new_node_is_removed() {
         Cluster::start(ClusterSettings { spare_nodes: &[4, 5, 6], ..ClusterSettings::with_small_log() })
             .await;
     let load = start_sale(&cluster).await;
-    cluster.start_joining(&[4], NodeRole::Storage).await;
+    cluster.start_joining_nodes(&[4], NodeRole::Storage).await;
     assert_eq!(cluster.start_adding_nodes(&[4]).await["done"], false);
     cluster.kill(&[4, 1, 2, 3]);
-    cluster.start_and_wait(&NODES).await;
-    load.wait_for_grants(20).await;
+    cluster.start_and_wait(&NODE_IDS).await;
+    load.wait_for_reserved_units(20).await;
 
     // The cluster cannot finish adding node 4 while that node is down.
     wait_until("node 1 knows the change", TIMEOUT, async || {
@@ -171,19 +172,22 @@ async fn change_resumes_after_a_crash_and_a_lost_new_node_is_removed() {
     .await;
     let printed = cluster.run_cli(&[1], "cluster status").await.stdout;
     assert!(printed.contains("in progress: add node 4"), "{printed}");
-    let follow = format!("{} --within 0", cluster.add_node_args(&[4]));
-    cluster.run_cli(&[3], &follow).await.assert_last_line(1, &["not complete yet", "shards moved"]);
+    let add_without_waiting_args = format!("{} --within 0", cluster.add_node_args(&[4]));
+    cluster
+        .run_cli(&[3], &add_without_waiting_args)
+        .await
+        .assert_last_stderr_line(1, &["not complete yet", "shards moved"]);
     assert_refused(&cluster, "cluster rebalance", &["in progress"]).await;
-    let replace = format!("cluster replace --old 2 --new 5 --peer {}", cluster.ports.peer(5));
-    assert_refused(&cluster, &replace, &["in progress"]).await;
+    let replace_args = format!("cluster replace --old 2 --new 5 --peer {}", cluster.ports.peer(5));
+    assert_refused(&cluster, &replace_args, &["in progress"]).await;
 
     // The cluster must finish the change by itself, without another CLI command.
     cluster.start_node(4);
     cluster.api.client.set_members(1..=4);
     cluster.wait_for_cluster_change().await;
-    cluster.run_cli(&[4], &follow).await.assert_success();
+    cluster.run_cli(&[4], &add_without_waiting_args).await.assert_success();
 
-    cluster.start_joining(&[5], NodeRole::Storage).await;
+    cluster.start_joining_nodes(&[5], NodeRole::Storage).await;
     cluster.start_adding_nodes(&[5]).await;
     cluster.kill(&[5]);
     cluster.remove_node(5).await;
@@ -191,33 +195,36 @@ async fn change_resumes_after_a_crash_and_a_lost_new_node_is_removed() {
     // Node 6 can be added while node 3 is down, but no shard may have both as voters.
     cluster.kill(&[3]);
     cluster.api.client.set_members([1, 2, 4]);
-    cluster.start_joining(&[6], NodeRole::Storage).await;
+    cluster.start_joining_nodes(&[6], NodeRole::Storage).await;
     cluster.run_cli(&[1], &cluster.add_node_args(&[6])).await.assert_success();
     let voters = cluster.voters_by_shard().await;
     assert!(!voters.iter().any(|voters| voters.contains(&3) && voters.contains(&6)), "{voters:?}");
     cluster.api.client.set_members([1, 2, 4, 6]);
     cluster.remove_node(3).await;
-    load.wait_for_grants(20).await;
+    load.wait_for_reserved_units(20).await;
     load.stop_and_check(&cluster).await;
 }
 
 #[tokio::test]
 async fn unsafe_changes_are_refused() {
-    let mut cluster =
-        Cluster::start(ClusterSettings { nodes: 4, spare_nodes: &[5, 6], ..ClusterSettings::light_load() })
-            .await;
+    let mut cluster = Cluster::start(ClusterSettings {
+        storage_node_count: 4,
+        spare_nodes: &[5, 6],
+        ..ClusterSettings::light_load()
+    })
+    .await;
     // A new cluster reports ready before it activates the newest state machine version, and refuses every
     // membership change until then. The `flashsale_rules` metric reports the active version.
     let active_state_machine_version =
         async || cluster.api.metric_sum(1, "flashsale_rules", "shard=\"0\"").await;
-    let newest_state_machine = Some(u64::from(engine::MAX_STATE_MACHINE_VERSION));
+    let newest_version = Some(u64::from(engine::MAX_STATE_MACHINE_VERSION));
     wait_until("shard 0 runs the newest rules", TIMEOUT, async || {
-        active_state_machine_version().await == newest_state_machine
+        active_state_machine_version().await == newest_version
     })
     .await;
     let voters = cluster.voters_by_shard().await;
-    let add = [3, 4, 5, 6].map(|node| cluster.add_node_args(&[node]));
-    let [add_3, add_4, add_5, add_6] = add.each_ref().map(String::as_str);
+    let add_node_args = [3, 4, 5, 6].map(|node| cluster.add_node_args(&[node]));
+    let [add_3, add_4, add_5, add_6] = add_node_args.each_ref().map(String::as_str);
     assert_refused(&cluster, add_3, &["node 3", "already"]).await;
     assert_refused(&cluster, add_5, &["node 5 cannot join"]).await;
     assert_refused(&cluster, "cluster remove-node 9", &["node 9"]).await;
@@ -226,22 +233,22 @@ async fn unsafe_changes_are_refused() {
 
     // Nodes 5 and 6 each run a separate cluster. Node 5's cluster has a different name, and node 6's cluster
     // has the same name as the cluster under test.
-    let foreign = [(5, "another"), (6, "test")]
+    let other_cluster_configs = [(5, "another"), (6, "test")]
         .map(|(node, name)| (node, cluster.write_other_cluster_config(name, &[node], false)));
-    foreign.iter().for_each(|(node, config)| cluster.start_node_with_config(*node, config));
+    other_cluster_configs.iter().for_each(|(node, config)| cluster.start_node_with_config(*node, config));
     cluster.wait_until_ready().await;
     assert_refused(&cluster, add_5, &["node 5", "cluster \"another\""]).await;
     assert_refused(&cluster, add_6, &["node 6", "data from another cluster"]).await;
-    let replace = format!("cluster replace --old 2 --new 6 --peer {}", cluster.ports.peer(6));
-    assert_refused(&cluster, &replace, &["node 6", "a different history"]).await;
+    let replace_args = format!("cluster replace --old 2 --new 6 --peer {}", cluster.ports.peer(6));
+    assert_refused(&cluster, &replace_args, &["node 6", "a different history"]).await;
     cluster.kill(&[5, 6]);
 
     // Node id 6 must remain usable after the refusals, and also after an empty node with that id has
     // connected without being added.
-    for starts in 1..=2 {
-        cluster.start_joining(&[6], NodeRole::Storage).await;
+    for start_count in 1..=2 {
+        cluster.start_joining_nodes(&[6], NodeRole::Storage).await;
         let node = cluster.node(6);
-        let is_accepted = || ready(node.count_in_log("the cluster already exists") == starts);
+        let is_accepted = || ready(node.count_in_log("the cluster already exists") == start_count);
         wait_until("the cluster accepts the connections of node 6", TIMEOUT, is_accepted).await;
         cluster.kill(&[6]);
         std::fs::remove_dir_all(cluster.data_dir(6)).expect("the data directory is removed");

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cluster::{
-    Api, ApiRequest, ApiResponse, Cluster, ClusterSettings, NODES, Product, ReserveAttempt, cancel_request,
-    confirm_request, refund_request, return_units_request, wait_until,
+    Api, ApiRequest, ApiResponse, Cluster, ClusterSettings, NODE_IDS, Product, ReservationRequest,
+    cancel_request, confirm_request, refund_request, return_units_request, wait_until,
 };
 use futures_util::future::{join, join_all};
 use serde_json::{Value, json};
@@ -23,7 +23,7 @@ async fn create_product_with_lanes(cluster: &Cluster, stock: u64, max_per_buyer:
 }
 
 async fn reserve(api: &Api, node: u64, (buyer, key): (&str, &str), quantity: u32) -> ApiResponse {
-    api.call(node, &ReserveAttempt::new("shoe", buyer, key).request_with_quantity(quantity)).await
+    api.call(node, &ReservationRequest::new("shoe", buyer, key).request_with_quantity(quantity)).await
 }
 
 async fn admin_post(api: &Api, action: &str, key: &str, body: Value) -> ApiResponse {
@@ -59,7 +59,7 @@ async fn lanes_sell_exactly_the_stock_when_the_coordinator_is_killed() {
         selling.notified().await;
         cluster.kill(&[leader]);
     };
-    let clients = NODES.into_iter().flat_map(|node| (0..4).map(move |client| (node, client)));
+    let clients = NODE_IDS.into_iter().flat_map(|node| (0..4).map(move |client| (node, client)));
     let (results, ()) = join(join_all(clients.map(buy)), kill).await;
     let (granted, refused): (Vec<_>, Vec<_>) =
         results.iter().flatten().partition(|(_, response)| response.is_success());
@@ -87,7 +87,7 @@ async fn any_buyer_can_take_all_units_and_edits_reach_every_lane() {
     let cluster = Cluster::start(ClusterSettings::default()).await;
     let api = &cluster.api;
     create_product_with_lanes(&cluster, 9, 20).await;
-    for (node, buyer) in NODES.into_iter().zip(["bob", "dora", "alice"]) {
+    for (node, buyer) in NODE_IDS.into_iter().zip(["bob", "dora", "alice"]) {
         let too_many = reserve(api, node, (buyer, "too-many"), 10).await;
         assert_eq!((too_many.str_field("code"), &too_many.body["available"]), ("sold_out", &json!(9)));
         let hold = reserve(api, node, (buyer, "all"), 9).await;
@@ -100,7 +100,7 @@ async fn any_buyer_can_take_all_units_and_edits_reach_every_lane() {
         ("flashsale_lane_transferred_units_total", ""),
         ("flashsale_lane_sold_out_checks_total", "sold_out"),
     ] {
-        let counts = join_all(NODES.map(|node| api.metric_sum(node, name, label))).await;
+        let counts = join_all(NODE_IDS.map(|node| api.metric_sum(node, name, label))).await;
         assert!(counts.iter().flatten().sum::<u64>() > 0, "{name}");
     }
 
@@ -118,7 +118,7 @@ async fn any_buyer_can_take_all_units_and_edits_reach_every_lane() {
     // sold in a different lane.
     let mut stream = EventStream::open(cluster.ports.http(1), "/v1/products/shoe/stock/stream", "").await;
     stream.wait_for("held", 3).await;
-    for (buyer, next, is_refund) in [("bob", "alice", true), ("alice", "bob", false)] {
+    for (buyer, next_buyer, is_refund) in [("bob", "alice", true), ("alice", "bob", false)] {
         let paid = api.call(2, &confirm_request(hold.str_field("id"), buyer)).await;
         assert!(paid.is_success(), "{paid:?}");
         stream.wait_for("sold", 1).await;
@@ -131,7 +131,7 @@ async fn any_buyer_can_take_all_units_and_edits_reach_every_lane() {
         let freed = api.call(2, &request).await;
         assert!(freed.is_success(), "{freed:?}");
         stream.wait_for("available", 1).await;
-        hold = reserve(api, 3, (next, "freed"), 1).await;
+        hold = reserve(api, 3, (next_buyer, "freed"), 1).await;
         assert_eq!(hold.status, 201, "{hold:?}");
     }
 

@@ -5,7 +5,8 @@ use std::cell::Cell;
 
 use cluster::invariants::clean_audit;
 use cluster::{
-    Api, ApiRequest, Cluster, ClusterSettings, Product, ReserveAttempt, assert_no_violations, cancel_request,
+    Api, ApiRequest, Cluster, ClusterSettings, Product, ReservationRequest, assert_no_violations,
+    cancel_request,
 };
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -56,7 +57,7 @@ fn mix_backups(cluster: &Cluster) {
 async fn backup_during_transfers_restores_every_unit_once() {
     const RESTORED_NODES: [u64; 4] = [4, 5, 6, 7];
     let mut cluster = Cluster::start(ClusterSettings {
-        replicas: Some(3),
+        replica_count: Some(3),
         spare_nodes: &RESTORED_NODES,
         ..ClusterSettings::default()
     })
@@ -65,22 +66,22 @@ async fn backup_during_transfers_restores_every_unit_once() {
     let fields = json!({ "lanes": 3, "max_per_buyer": 100 });
     assert!(api.put_product_with_fields(&Product::new("shoe", STOCK.into()), fields).await.is_success());
 
-    let (holds, is_done) = (watch::Sender::new(0), Cell::new(false));
+    let (last_hold_number, is_done) = (watch::Sender::new(0), Cell::new(false));
     let move_units = async {
         for (number, buyer) in BUYERS.into_iter().cycle().enumerate().take_while(|_| !is_done.get()) {
-            let attempt = ReserveAttempt::new("shoe", buyer, format!("key-{number}"));
+            let attempt = ReservationRequest::new("shoe", buyer, format!("key-{number}"));
             let hold = api.call(1, &attempt.request_with_quantity(QUANTITY)).await;
             assert_eq!(hold.status, 201, "{hold:?}");
             assert!(api.call(1, &cancel_request(hold.str_field("id"), buyer)).await.is_success());
-            holds.send_replace(number);
+            last_hold_number.send_replace(number);
         }
     };
     let back_up = async {
         for out in ["early", "late"] {
             // Wait for two more reservations per buyer, so that lane 0 has sent units to the other lanes
             // since the previous backup.
-            let target = *holds.borrow() + 2 * BUYERS.len();
-            drop(holds.subscribe().wait_for(|&count| count >= target).await);
+            let target = *last_hold_number.borrow() + 2 * BUYERS.len();
+            drop(last_hold_number.subscribe().wait_for(|&count| count >= target).await);
             cluster.run_cli(&[2], &format!("backup --out {out}")).await.assert_success();
             check_audit(&api, 3).await;
         }
@@ -107,10 +108,11 @@ async fn backup_during_transfers_restores_every_unit_once() {
         let [id, buyer] = ["id", "buyer_id"].map(|field| hold[field].as_str().expect("text"));
         assert!(api.call(6, &cancel_request(id, buyer)).await.is_success());
     }
-    let all = api.call(7, &ReserveAttempt::new("shoe", "bob", "all").request_with_quantity(STOCK)).await;
-    assert_eq!(all.status, 201, "no unit is lost: {all:?}");
+    let whole_stock_response =
+        api.call(7, &ReservationRequest::new("shoe", "bob", "all").request_with_quantity(STOCK)).await;
+    assert_eq!(whole_stock_response.status, 201, "no unit is lost: {whole_stock_response:?}");
     for buyer in BUYERS {
-        let extra = api.call(4, &ReserveAttempt::new("shoe", buyer, "extra").request()).await;
+        let extra = api.call(4, &ReservationRequest::new("shoe", buyer, "extra").request()).await;
         assert_eq!(extra.str_field("code"), "sold_out", "no unit is duplicated: {extra:?}");
     }
 }

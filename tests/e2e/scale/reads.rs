@@ -6,13 +6,13 @@ use std::future::IntoFuture;
 use axum::Router;
 use axum::http::StatusCode;
 use cluster::{
-    ApiRequest, ClusterSettings, NODES, assert_no_violations, invariants, refund_request, wait_until,
+    ApiRequest, ClusterSettings, NODE_IDS, assert_no_violations, invariants, refund_request, wait_until,
 };
 use serde_json::{Value, json};
 
 use crate::archive::backdated_sale::{BackdatedSale, TIMEOUT, id_of};
 
-const GATEWAY: u64 = 4;
+const GATEWAY_NODE_ID: u64 = 4;
 const BUYERS: [&str; 3] = ["alice", "dora", "bob"];
 
 /// Starts a webhook receiver that answers every request with 503, and returns its URL.
@@ -26,20 +26,20 @@ async fn start_failing_webhook() -> String {
 
 /// Archives the product `shoe`, and waits until its orders are in archive files. Only old orders are
 /// archived, so this restarts the cluster with the clocks two days later. It also starts the gateway node.
-async fn archive_shoes(sale: &mut BackdatedSale, archived_orders: u64) {
+async fn archive_shoes(sale: &mut BackdatedSale, expected_order_count: u64) {
     sale.send_expecting_success(
         &ApiRequest::post("/v1/products/shoe/archive").with_admin_token().idempotency_key("archive"),
     )
     .await;
-    sale.cluster.kill(&NODES);
-    NODES.into_iter().for_each(|node| sale.cluster.clock(node).set_offset_ms(0));
+    sale.cluster.kill(&NODE_IDS);
+    NODE_IDS.into_iter().for_each(|node| sale.cluster.clock(node).set_offset_ms(0));
     sale.cluster.start_all().await;
     wait_until("the orders are archived", TIMEOUT, || async {
         let mut sum = 0;
-        for node in NODES {
+        for node in NODE_IDS {
             sum += sale.cluster.api.metric_sum(node, "flashsale_archive_orders", "").await.unwrap_or(0);
         }
-        sum == archived_orders
+        sum == expected_order_count
     })
     .await;
 }
@@ -63,19 +63,19 @@ fn sorted<'a>(ids: impl IntoIterator<Item = &'a String>) -> Vec<String> {
 async fn any_node_reads_every_shard() {
     let webhook_url = Some(start_failing_webhook().await);
     let mut sale = BackdatedSale::prepare(ClusterSettings {
-        replicas: Some(1),
-        gateways: 1,
+        replica_count: Some(1),
+        gateway_count: 1,
         webhook_url,
         ..ClusterSettings::default()
     });
-    sale.cluster.start_and_wait(&NODES).await;
+    sale.cluster.start_and_wait(&NODE_IDS).await;
     sale.put_product("shoe", json!({ "lanes": 3 })).await;
     sale.put_product("hat", json!({})).await;
-    let (mut shoes, mut hats) = (Vec::new(), Vec::new());
+    let (mut shoe_order_ids, mut hat_order_ids) = (Vec::new(), Vec::new());
     for (number, buyer) in BUYERS.into_iter().cycle().take(6).enumerate() {
-        shoes.push(sale.buy("shoe", buyer, &format!("shoe-{number}")).await);
+        shoe_order_ids.push(sale.buy("shoe", buyer, &format!("shoe-{number}")).await);
         if buyer == "bob" {
-            hats.push(sale.buy("hat", buyer, &format!("hat-{number}")).await);
+            hat_order_ids.push(sale.buy("hat", buyer, &format!("hat-{number}")).await);
         }
     }
     let get = |path: &str| ApiRequest::get(path).with_admin_token();
@@ -86,47 +86,59 @@ async fn any_node_reads_every_shard() {
     archive_shoes(&mut sale, 6).await;
     let orders = sale.all_orders(1).await;
     assert!(orders.is_sorted_by(|a, b| a["created_at"].as_str() >= b["created_at"].as_str()), "{orders:?}");
-    let events = sale.cluster.events(1).await.expect("node 1 serves the events");
-    assert!(shoes.iter().all(|id| events.iter().any(|event| event["data"]["id"] == **id)), "{events:?}");
-    for node in [2, GATEWAY] {
+    let events = sale.cluster.fetch_all_events(1).await.expect("node 1 serves the events");
+    assert!(
+        shoe_order_ids.iter().all(|id| events.iter().any(|event| event["data"]["id"] == **id)),
+        "{events:?}"
+    );
+    for node in [2, GATEWAY_NODE_ID] {
         assert_eq!(sale.all_orders(node).await, orders);
-        assert_eq!(list_sorted_ids(&sale, node, get("/v1/orders")).await, sorted(shoes.iter().chain(&hats)));
-        assert_eq!(list_sorted_ids(&sale, node, get("/v1/products/shoe/orders")).await, sorted(&shoes));
+        assert_eq!(
+            list_sorted_ids(&sale, node, get("/v1/orders")).await,
+            sorted(shoe_order_ids.iter().chain(&hat_order_ids))
+        );
+        assert_eq!(
+            list_sorted_ids(&sale, node, get("/v1/products/shoe/orders")).await,
+            sorted(&shoe_order_ids)
+        );
         assert_eq!(
             list_sorted_ids(&sale, node, get("/v1/orders").buyer("dora")).await,
-            sorted([&shoes[1], &shoes[4]])
+            sorted([&shoe_order_ids[1], &shoe_order_ids[4]])
         );
-        for id in &shoes {
+        for id in &shoe_order_ids {
             assert!(orders.contains(&sale.read_from(node, &get(&format!("/v1/orders/{id}"))).await));
         }
-        let feed = sale.cluster.events(node).await.expect("the node serves the events");
+        let feed = sale.cluster.fetch_all_events(node).await.expect("the node serves the events");
         assert!(events.iter().all(|event| feed.contains(event)), "{feed:?}");
     }
 
     let api = &sale.cluster.api;
     assert!(
-        api.call(GATEWAY, &refund_request(&shoes[1], "late", json!({ "amount": 100 }))).await.is_success()
+        api.call(GATEWAY_NODE_ID, &refund_request(&shoe_order_ids[1], "late", json!({ "amount": 100 })))
+            .await
+            .is_success()
     );
-    sale.cluster.run_cli(&[GATEWAY], "buyer erase alice").await.assert_success();
+    sale.cluster.run_cli(&[GATEWAY_NODE_ID], "buyer erase alice").await.assert_success();
     for path in ["/v1/orders?limit=100", "/v1/events?limit=100"] {
-        let page = sale.read_from(GATEWAY, &get(path)).await.to_string();
+        let page = sale.read_from(GATEWAY_NODE_ID, &get(path)).await.to_string();
         assert!(!page.contains("alice") && page.contains("dora"), "{page}");
     }
 
-    let audit = sale.read_from(GATEWAY, &get("/v1/audit?product_id=shoe")).await;
-    assert_no_violations(&invariants::clean_audit::violations(GATEWAY, &audit));
+    let audit = sale.read_from(GATEWAY_NODE_ID, &get("/v1/audit?product_id=shoe")).await;
+    assert_no_violations(&invariants::clean_audit::violations(GATEWAY_NODE_ID, &audit));
     let rows = audit["products"].as_array().expect("JSON array");
     let counts = |row: &Value| ["total", "available", "sold", "orders"].map(|name| row[name].as_u64());
     assert_eq!(Vec::from_iter(rows.iter().map(counts)), [[100, 94, 6, 6].map(Some)]);
 
     let cursors = async || {
-        let status = sale.read_from(GATEWAY, &get("/v1/sinks")).await;
+        let status = sale.read_from(GATEWAY_NODE_ID, &get("/v1/sinks")).await;
         let shards = status["sinks"][0]["shards"].as_array().expect("JSON array");
         Vec::from_iter(shards.iter().map(|shard| shard["cursor"].as_u64().expect("a number")))
     };
     let before = cursors().await;
-    let skip = ApiRequest::post("/v1/sinks/shop/replay").with_admin_token().body(json!({ "from": "now" }));
-    assert_eq!(api.call(GATEWAY, &skip).await.status, 202);
+    let skip_to_now_request =
+        ApiRequest::post("/v1/sinks/shop/replay").with_admin_token().body(json!({ "from": "now" }));
+    assert_eq!(api.call(GATEWAY_NODE_ID, &skip_to_now_request).await.status, 202);
     let after = cursors().await;
     assert!(
         before.len() == 3 && before.iter().zip(&after).all(|(before, after)| before < after),
@@ -135,7 +147,7 @@ async fn any_node_reads_every_shard() {
 
     // `shoe` has a lane on every shard, so the backup downloads all shards as one consistent set of
     // snapshots. Also test the endpoint that returns the snapshot of a single shard.
-    sale.cluster.run_cli(&[GATEWAY], "backup --out backup").await.assert_success();
-    let snapshot = api.client.send_for_text(GATEWAY, &get("/v1/cluster/shards/0/snapshot")).await;
+    sale.cluster.run_cli(&[GATEWAY_NODE_ID], "backup --out backup").await.assert_success();
+    let snapshot = api.client.send_for_text(GATEWAY_NODE_ID, &get("/v1/cluster/shards/0/snapshot")).await;
     assert!(snapshot.is_some_and(|snapshot| !snapshot.is_empty()));
 }

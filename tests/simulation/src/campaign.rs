@@ -11,12 +11,12 @@ use engine::injected_bugs::Bug;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 
-use crate::check::missing_counters;
+use crate::check::counters_below_minimum;
 use crate::simulation::{RunFocus, RunReport};
 
 /// Number of seeds between progress lines when there is no terminal for a progress bar.
 const SEEDS_PER_PROGRESS_LINE: u64 = 500;
-const DEFAULT_NODES: u64 = 3;
+const DEFAULT_NODE_COUNT: u64 = 3;
 
 /// Arguments of the `run` subcommand.
 #[derive(Args)]
@@ -41,7 +41,7 @@ pub(crate) struct CampaignArgs {
 #[derive(Args)]
 pub(crate) struct RunOptions {
     /// Number of nodes that hold each shard at the start: 1, 3, 5 or 7
-    #[arg(long, default_value_t = DEFAULT_NODES, value_parser = parse_nodes)]
+    #[arg(long, default_value_t = DEFAULT_NODE_COUNT, value_parser = parse_nodes)]
     pub(crate) nodes: u64,
     /// Use this kind of run for every seed, instead of the kind that the seed selects
     #[arg(long)]
@@ -81,7 +81,7 @@ struct CampaignSummary {
 /// Runs the seeds and prints a summary.
 pub(crate) fn run(args: &CampaignArgs) -> ExitCode {
     let started_at = Instant::now();
-    let jobs = args.jobs.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from));
+    let job_count = args.jobs.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from));
     let (next_seed, end_seed) = (AtomicU64::new(args.from), args.from.saturating_add(args.seeds));
     let bar = ProgressBar::new(args.seeds);
     bar.set_style(
@@ -91,7 +91,7 @@ pub(crate) fn run(args: &CampaignArgs) -> ExitCode {
     let mut summary = CampaignSummary::default();
     std::thread::scope(|scope| {
         let (sender, receiver) = channel();
-        for _ in 0..jobs {
+        for _ in 0..job_count {
             let (sender, next_seed) = (sender.clone(), &next_seed);
             scope.spawn(move || {
                 loop {
@@ -120,8 +120,8 @@ pub(crate) fn run(args: &CampaignArgs) -> ExitCode {
     });
     bar.finish_and_clear();
     summary.seconds = started_at.elapsed().as_secs();
-    if matches!(args.options, RunOptions { nodes: DEFAULT_NODES, focus: None, bug: None, .. }) {
-        summary.missing = missing_counters(&summary.counts, summary.seeds);
+    if matches!(args.options, RunOptions { nodes: DEFAULT_NODE_COUNT, focus: None, bug: None, .. }) {
+        summary.missing = counters_below_minimum(&summary.counts, summary.seeds);
     }
     print_summary(&summary, args.options.json);
     ExitCode::from(u8::from(!summary.violations.is_empty() || !summary.missing.is_empty()))

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 /// Wall-clock time at the start of the simulation, in Unix milliseconds (2026-01-01).
-pub(crate) const EPOCH_MS: u64 = 1_767_225_600_000;
+pub(crate) const START_UNIX_MS: u64 = 1_767_225_600_000;
 
 /// The virtual clock. Clones share the same time.
 #[derive(Clone, Debug, Default)]
@@ -25,7 +25,7 @@ impl SimClock {
 
     /// Returns the simulated wall-clock time in Unix milliseconds, without any node's clock skew.
     pub(crate) fn wall_ms(&self) -> u64 {
-        EPOCH_MS + self.skipped_ms.get() + self.now_ms()
+        START_UNIX_MS + self.skipped_ms.get() + self.now_ms()
     }
 
     /// Moves the wall-clock time forward. Call this only while all simulated nodes are stopped.

@@ -9,14 +9,14 @@ pub(crate) struct ClusterLayout {
     pub(crate) nodes: Vec<u64>,
     /// Every gateway (a node without replicas), including gateways that are not yet or no longer in `nodes`.
     pub(crate) gateways: BTreeSet<u64>,
-    pub(crate) replicas: u16,
+    pub(crate) replica_count: u16,
     /// The nodes that the operator has begun to remove or replace. The cluster must not expel any other node.
     pub(crate) leaving_nodes: BTreeSet<u64>,
     /// Whether the operator is still adding, removing or replacing nodes.
     pub(crate) is_changing: bool,
     /// Requests that the simulation has not carried out yet.
     pub(crate) machine_requests: Vec<MachineRequest>,
-    last_id: u64,
+    last_node_id: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -31,10 +31,10 @@ pub(crate) enum MachineRequest {
 
 impl ClusterLayout {
     /// Returns the nodes of a new cluster. The gateways have the highest ids.
-    pub(crate) fn initial(replicas: u16, storage_count: u64, gateway_count: u64) -> ClusterLayout {
-        let last_id = storage_count + gateway_count;
-        let (nodes, gateways) = ((1..=last_id).collect(), (storage_count + 1..=last_id).collect());
-        ClusterLayout { nodes, gateways, replicas, last_id, ..ClusterLayout::default() }
+    pub(crate) fn initial(replica_count: u16, storage_count: u64, gateway_count: u64) -> ClusterLayout {
+        let last_node_id = storage_count + gateway_count;
+        let (nodes, gateways) = ((1..=last_node_id).collect(), (storage_count + 1..=last_node_id).collect());
+        ClusterLayout { nodes, gateways, replica_count, last_node_id, ..ClusterLayout::default() }
     }
 
     pub(crate) fn storage_nodes(&self) -> Vec<u64> {
@@ -43,8 +43,8 @@ impl ClusterLayout {
 
     /// Requests `count` new nodes without data, and returns their ids. Clients do not use them yet.
     pub(crate) fn request_new_nodes(&mut self, count: u64, are_gateways: bool) -> Vec<u64> {
-        let started = Vec::from_iter(self.last_id + 1..=self.last_id + count);
-        self.last_id += count;
+        let started = Vec::from_iter(self.last_node_id + 1..=self.last_node_id + count);
+        self.last_node_id += count;
         if are_gateways {
             self.gateways.extend(&started);
         }

@@ -23,7 +23,7 @@ impl FaultStats {
     }
 
     /// Counts an injected fault and returns a handle for reporting its effect.
-    pub(crate) fn register(&self, name: &'static str) -> FaultHandle {
+    pub(crate) fn record_injected(&self, name: &'static str) -> FaultHandle {
         self.lock_counts().entry(name).or_default().injected += 1;
         FaultHandle(Arc::new(InjectedFault {
             name,
@@ -33,12 +33,12 @@ impl FaultStats {
     }
 
     /// Returns whether any fault was injected, with or without effect.
-    pub(crate) fn has_injected(&self) -> bool {
+    pub(crate) fn has_injected_faults(&self) -> bool {
         self.lock_counts().values().any(|counts| counts.injected > 0)
     }
 
     /// Returns whether any fault took effect.
-    pub(crate) fn has_effective(&self) -> bool {
+    pub(crate) fn has_effective_faults(&self) -> bool {
         self.lock_counts().values().any(|counts| counts.effective > 0)
     }
 

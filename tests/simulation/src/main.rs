@@ -1,7 +1,6 @@
 //! Deterministic simulation of a whole cluster in one thread, with virtual time and faults derived from one
 //! seed.
 
-mod beacon;
 mod campaign;
 mod check;
 mod cli;
@@ -10,11 +9,12 @@ mod clock;
 mod cluster_layout;
 mod delay_queue;
 mod entropy;
+mod event_receiver;
 mod fault_stats;
 mod machine;
 mod network;
-mod provider;
-mod receiver;
+mod payment_provider;
+mod randomness_beacon;
 mod rng;
 mod simulation;
 mod stepped_runtime;

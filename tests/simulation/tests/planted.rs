@@ -14,7 +14,7 @@ struct CampaignSummary {
 
 /// Runs the simulation with `bug` enabled, seed after seed, until a run violates an invariant. Returns the
 /// violations.
-fn find_violations(nodes: u64, bug: &str, seeds: u64) -> Vec<String> {
+fn find_violations(node_count: u64, bug: &str, seeds_max: u64) -> Vec<String> {
     // Few seeds expose `late-twin`, a delayed duplicate of a refused request. To save time, start at a seed
     // that exposed it before. If that seed no longer does, the search continues.
     let first_seed = if bug == "late-twin" { "167" } else { "1" };
@@ -26,8 +26,8 @@ fn find_violations(nodes: u64, bug: &str, seeds: u64) -> Vec<String> {
         _ => "basic",
     };
     let output = Command::new(env!("CARGO_BIN_EXE_simulation"))
-        .args(["run", "--bug", bug, "--until-found", "--json", "--seeds", &seeds.to_string()])
-        .args(["--nodes", &nodes.to_string(), "--from", first_seed, "--focus", focus])
+        .args(["run", "--bug", bug, "--until-found", "--json", "--seeds", &seeds_max.to_string()])
+        .args(["--nodes", &node_count.to_string(), "--from", first_seed, "--focus", focus])
         .output();
     let summary: CampaignSummary =
         serde_json::from_slice(&output.expect("failed to run the simulation").stdout)
@@ -38,8 +38,8 @@ fn find_violations(nodes: u64, bug: &str, seeds: u64) -> Vec<String> {
 
 /// Asserts that the simulation detects `bug` within the given number of seeds, on a cluster of the given
 /// size. Every violation must start with one of `prefixes`, ignoring a leading node id.
-fn assert_detected(nodes: u64, bug: &str, seeds: u64, prefixes: &[&str]) {
-    let violations = find_violations(nodes, bug, seeds);
+fn assert_detected(node_count: u64, bug: &str, seeds_max: u64, prefixes: &[&str]) {
+    let violations = find_violations(node_count, bug, seeds_max);
     let is_expected =
         |violation: &String| prefixes.iter().any(|prefix| strip_node_prefix(violation).starts_with(prefix));
     assert!(violations.iter().all(is_expected), "{bug}: {violations:#?}");
@@ -95,7 +95,7 @@ fn detects_returned_units_restocked_again() {
 }
 
 #[test]
-fn detects_keys_missing_from_snapshots() {
+fn detects_idempotency_keys_missing_from_snapshots() {
     assert_detected(
         3,
         "keys-not-in-snapshot",
@@ -105,12 +105,12 @@ fn detects_keys_missing_from_snapshots() {
 }
 
 #[test]
-fn detects_newest_first_ordering() {
+fn detects_newest_request_served_first() {
     assert_detected(3, "newest-first", 60, &["fairness"]);
 }
 
 #[test]
-fn detects_fresh_key_per_provider_call() {
+fn detects_new_idempotency_key_per_provider_call() {
     assert_detected(3, "fresh-keys", 200, &["settlement (I5): "]);
 }
 
@@ -122,7 +122,7 @@ fn detects_duplicate_charge_after_timeout() {
 /// With this bug, a membership change counts as done while a shard is still in joint consensus. The shard can
 /// then lose its quorum when the removed node exits.
 #[test]
-fn detects_move_that_ends_in_joint_consensus() {
+fn detects_membership_change_that_ends_in_joint_consensus() {
     assert_detected(3, "joint-counts-as-done", 40, &["membership (I19)", "recovery (I10)"]);
 }
 

@@ -46,11 +46,11 @@ fn replay(arguments: &[&str]) -> RunReport {
 }
 
 #[test]
-fn three_nodes_pass_and_cover_every_fault() {
-    let seeds = seed_count(50, 200);
-    let summary = run_campaign(&["--seeds", &seeds.to_string()]);
+fn three_node_runs_keep_invariants_and_cover_every_fault() {
+    let total_seeds = seed_count(50, 200);
+    let summary = run_campaign(&["--seeds", &total_seeds.to_string()]);
     assert!(summary.violations.is_empty(), "{:#?}", summary.violations);
-    assert_eq!(summary.seeds, seeds);
+    assert_eq!(summary.seeds, total_seeds);
     assert!(summary.missing.is_empty(), "too rare: {:?} in {:#?}", summary.missing, summary.counts);
     // Skip the fault that kills a node during joint consensus, because it occurs only in runs that change the
     // membership. The check of `summary.missing` above already covers it.
@@ -58,7 +58,11 @@ fn three_nodes_pass_and_cover_every_fault() {
         |kind: &str| kind.starts_with("faults effective: ") && !kind.ends_with("joint consensus");
     let effective = summary.counts.iter().filter(|(kind, _)| is_counted(kind));
     assert_eq!(effective.clone().count(), 21, "{:#?}", summary.counts);
-    assert!(effective.map(|(_, count)| *count).all(|count| count >= seeds / 40), "{:#?}", summary.counts);
+    assert!(
+        effective.map(|(_, count)| *count).all(|count| count >= total_seeds / 40),
+        "{:#?}",
+        summary.counts
+    );
     let faultless_runs = summary.counts["runs without an effective fault"];
     assert!(faultless_runs < 5, "{faultless_runs} runs had no effective fault: {:#?}", summary.counts);
     for kind in [
@@ -118,7 +122,7 @@ fn three_nodes_pass_and_cover_every_fault() {
         "forged beacons",
     ] {
         assert!(
-            summary.counts.get(kind).is_some_and(|count| *count > seeds / 20),
+            summary.counts.get(kind).is_some_and(|count| *count > total_seeds / 20),
             "{kind}: {:#?}",
             summary.counts
         );
@@ -126,7 +130,7 @@ fn three_nodes_pass_and_cover_every_fault() {
 }
 
 #[test]
-fn one_five_and_seven_nodes_pass() {
+fn clusters_of_one_five_and_seven_nodes_keep_invariants() {
     for (nodes, seeds) in [(1, seed_count(4, 20)), (5, seed_count(3, 12)), (7, seed_count(2, 6))] {
         let summary = run_campaign(&["--nodes", &nodes.to_string(), "--seeds", &seeds.to_string()]);
         assert!(summary.violations.is_empty(), "{nodes} nodes: {:#?}", summary.violations);

@@ -21,7 +21,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(120);
 const JAVA_OPTIONS: [&str; 4] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m", "-cp"];
 
 /// The broker for tests that neither stop it nor let it create topics.
-pub(crate) static SHARED: LazyLock<Broker> = LazyLock::new(|| {
+pub(crate) static SHARED_BROKER: LazyLock<Broker> = LazyLock::new(|| {
     let mut broker = Broker::prepare("auto.create.topics.enable=false");
     broker.start();
     broker
@@ -34,15 +34,17 @@ static CLASS_PATH: LazyLock<PathBuf> = LazyLock::new(|| {
     let jars = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("kafka-{version}"));
     if !jars.exists() {
         let partial = jars.with_extension("partial");
-        run(Command::new("mvn")
-            .env(
-                "MAVEN_OPTS",
-                format!("{} {}", JAVA_OPTIONS[0], std::env::var("MAVEN_OPTS").unwrap_or_default()),
-            )
-            .args(["--batch-mode", "--quiet", "--file"])
-            .arg(pom)
-            .arg("org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies")
-            .arg(format!("-DoutputDirectory={}", partial.display())));
+        run_command(
+            Command::new("mvn")
+                .env(
+                    "MAVEN_OPTS",
+                    format!("{} {}", JAVA_OPTIONS[0], std::env::var("MAVEN_OPTS").unwrap_or_default()),
+                )
+                .args(["--batch-mode", "--quiet", "--file"])
+                .arg(pom)
+                .arg("org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies")
+                .arg(format!("-DoutputDirectory={}", partial.display())),
+        );
         fs::rename(partial, &jars).expect("the directory is renamed");
     }
     jars.join("*")
@@ -95,13 +97,16 @@ impl Broker {
         let broker = Broker { plaintext, sasl_ssl, mutual_tls, directory, supervisor: None };
         fs::write(broker.file("server.properties"), properties).expect("the file is written");
         broker.write_certificates();
-        run(java("kafka.tools.StorageTool")
-            .args(["format", "--cluster-id", "Zmxhc2hzYWxlLXRlc3RzIQ", "--config"])
-            .arg(broker.file("server.properties"))
-            .args(
-                [256, 512]
-                    .map(|bits| format!("--add-scram=SCRAM-SHA-{bits}=[name={USER},password={PASSWORD}]")),
-            ));
+        run_command(
+            java("kafka.tools.StorageTool")
+                .args(["format", "--cluster-id", "Zmxhc2hzYWxlLXRlc3RzIQ", "--config"])
+                .arg(broker.file("server.properties"))
+                .args(
+                    [256, 512].map(|bits| {
+                        format!("--add-scram=SCRAM-SHA-{bits}=[name={USER},password={PASSWORD}]")
+                    }),
+                ),
+        );
         broker
     }
 
@@ -135,7 +140,7 @@ impl Broker {
     /// Starts the broker and waits until it serves clients.
     pub(crate) fn start(&mut self) {
         let log = fs::File::create(self.file("broker.log")).expect("the file is created");
-        // `SHARED` is a static and is never dropped, so a shell supervises the broker. When this process
+        // `SHARED_BROKER` is a static and is never dropped, so a shell supervises the broker. When this process
         // exits, the shell's input closes, and the shell kills the broker and removes its directory.
         let script = r#"java "$@" & read -r keep; kill -9 $!; wait; [ "$keep" ] || rm -r "$0""#;
         let supervisor = Command::new("sh")
@@ -178,11 +183,11 @@ impl Broker {
     }
 
     pub(crate) fn create_topic(&self, topic: &str, args: &str) {
-        run(&mut self.tool("TopicCommand", &format!("--create --topic {topic} {args}")));
+        run_command(&mut self.tool("TopicCommand", &format!("--create --topic {topic} {args}")));
     }
 
     pub(crate) fn configure_topic(&self, topic: &str, setting: &str) {
-        run(java("kafka.admin.ConfigCommand").args([
+        run_command(java("kafka.admin.ConfigCommand").args([
             "--bootstrap-server",
             &self.plaintext,
             "--alter",
@@ -206,7 +211,7 @@ fn java(class: &str) -> Command {
     command
 }
 
-pub(crate) fn run(command: &mut Command) {
+pub(crate) fn run_command(command: &mut Command) {
     let output =
         command.output().unwrap_or_else(|error| panic!("cannot run {command:?} ({error}); run .ci/sinks"));
     let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));

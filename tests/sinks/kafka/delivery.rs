@@ -5,7 +5,7 @@ use std::fs;
 use std::time::Duration;
 
 use cluster::{
-    ApiRequest, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODES, Product, ReserveAttempt,
+    ApiRequest, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODE_IDS, Product, ReservationRequest,
     confirm_request, edit_reservation_request, refund_request, return_units_request, wait_until,
 };
 use serde_json::{Value, json};
@@ -32,7 +32,7 @@ async fn every_event_arrives_in_order_per_product_despite_a_broker_outage_and_a_
     );
     let config = fs::read_to_string(cluster.config_path()).expect("a configuration") + &sections;
     fs::write(cluster.config_path(), config).expect("the file is written");
-    NODES.into_iter().for_each(|node| cluster.install_clock(node).set_offset_ms(-TWO_DAYS_MS));
+    NODE_IDS.into_iter().for_each(|node| cluster.install_clock(node).set_offset_ms(-TWO_DAYS_MS));
     cluster.start_all().await;
     // A replay request succeeds only once every shard has subscribed the sink, so use it as a readiness
     // check.
@@ -49,9 +49,9 @@ async fn every_event_arrives_in_order_per_product_despite_a_broker_outage_and_a_
     .await;
     broker.start();
 
-    let profile = LoadProfile { buyers: 4, pause: Duration::from_millis(50), ..LoadProfile::default() };
+    let profile = LoadProfile { buyer_count: 4, pause: Duration::from_millis(50), ..LoadProfile::default() };
     let load = BuyerLoad::start(&cluster, Product::new("busy", 100_000), profile).await;
-    load.wait_for_grants(100).await;
+    load.wait_for_reserved_units(100).await;
     wait_until("the sink has sent events", TIMEOUT, || async {
         sink_shards(&cluster).await.iter().any(|shard| shard["cursor"].as_u64() > Some(50))
     })
@@ -61,11 +61,11 @@ async fn every_event_arrives_in_order_per_product_despite_a_broker_outage_and_a_
     sell_refund_and_archive(&cluster, "finished").await;
     wait_until("the status names the outage", TIMEOUT, || sink_reports_unreachable(&cluster)).await;
     // Each of the 3 shards logs each of the 2 outages once, not at every retry, so the line count stays low.
-    assert!(NODES.into_iter().map(|node| cluster.node(node).count_in_log("Kafka")).sum::<usize>() <= 12);
+    assert!(NODE_IDS.into_iter().map(|node| cluster.node(node).count_in_log("Kafka")).sum::<usize>() <= 12);
 
     let leader = cluster.leader_of("busy").await;
     cluster.kill(&[leader]);
-    load.wait_for_grants(50).await;
+    load.wait_for_reserved_units(50).await;
     cluster.start_and_wait(&[leader]).await;
     load.stop().await;
     // A graceful stop does not wait for the broker.
@@ -75,9 +75,9 @@ async fn every_event_arrives_in_order_per_product_despite_a_broker_outage_and_a_
     // Archive the refunded order before the broker returns. The sink must then read the archive to find the
     // refund's product id, which is the message key.
     cluster.kill(&cluster.other_nodes(leader));
-    NODES.into_iter().for_each(|node| cluster.clock(node).set_offset_ms(0));
-    cluster.start_and_wait(&NODES).await;
-    for node in NODES {
+    NODE_IDS.into_iter().for_each(|node| cluster.clock(node).set_offset_ms(0));
+    cluster.start_and_wait(&NODE_IDS).await;
+    for node in NODE_IDS {
         let is_archived =
             || async { cluster.api.metric_sum(node, "flashsale_archive_orders", "").await == Some(1) };
         wait_until("the order is archived", TIMEOUT, is_archived).await;
@@ -144,7 +144,7 @@ async fn sell_refund_and_archive(cluster: &Cluster, product: &str) {
     };
     cluster.api.put_product(&Product::new(product, 5)).await;
     call(post("stock-adjustments").body(json!({ "delta": 1, "reason": "found" }))).await;
-    let hold = call(ReserveAttempt::new(product, "ada", "hold").request()).await;
+    let hold = call(ReservationRequest::new(product, "ada", "hold").request()).await;
     call(
         edit_reservation_request(hold.str_field("id"), json!({ "metadata": { "size": "42" } }))
             .with_service_token()

@@ -9,10 +9,10 @@ use cluster::TestRng;
 use futures_util::future::join_all;
 use sinks::kafka::{Message, Options, Producer, SaslCredentials, SaslMechanism, SendError, TlsFiles};
 
-use super::broker::{PARTITIONS, PASSWORD, SHARED, USER, free_address, run};
+use super::broker::{PARTITIONS, PASSWORD, SHARED_BROKER, USER, free_address, run_command};
 use super::consumer::Consumer;
 
-fn options(broker: &str) -> Options {
+fn options_for_broker(broker: &str) -> Options {
     Options { brokers: vec![broker.to_owned()], ..Options::default() }
 }
 
@@ -39,18 +39,23 @@ fn assert_fails(result: Result<(), SendError>, expected: &[&str]) {
 #[ignore = "needs Java and Maven"]
 async fn keys_go_to_the_partitions_that_the_java_producer_chooses() {
     let topic = "partitions";
-    SHARED.create_topic(topic, "");
+    SHARED_BROKER.create_topic(topic, "");
     // Vary the key length, because the partitioner's hash has a separate case for each length modulo 4.
     let keys = Vec::from_iter((0..200).map(|number| format!("{}{number}", "Sku-_.".repeat(number % 9))));
-    let input = SHARED.file("keys");
+    let input = SHARED_BROKER.file("keys");
     fs::write(&input, String::from_iter(keys.iter().map(|key| format!("{key}\tjava\n")))).expect("a file");
-    run(SHARED
-        .tool("ConsoleProducer", "--topic partitions --property parse.key=true")
-        .stdin(fs::File::open(input).expect("a file")));
+    run_command(
+        SHARED_BROKER
+            .tool("ConsoleProducer", "--topic partitions --property parse.key=true")
+            .stdin(fs::File::open(input).expect("a file")),
+    );
     let messages = Vec::from_iter(keys.iter().map(|key| message(topic, key, "sink")));
-    producer(options(&SHARED.plaintext)).send(&messages, &mut BTreeSet::new()).await.expect("sent");
+    producer(options_for_broker(&SHARED_BROKER.plaintext))
+        .send(&messages, &mut BTreeSet::new())
+        .await
+        .expect("sent");
 
-    let records = Consumer::start(&SHARED, topic).take(2 * keys.len()).await;
+    let records = Consumer::start(&SHARED_BROKER, topic).take(2 * keys.len()).await;
     let partitions = |value: &str| -> BTreeMap<&str, u32> {
         let records = records.iter().filter(|record| record.value == value);
         records.map(|record| (&*record.key, record.partition)).collect()
@@ -63,35 +68,42 @@ async fn keys_go_to_the_partitions_that_the_java_producer_chooses() {
 #[ignore = "needs Java and Maven"]
 async fn a_missing_topic_and_an_oversized_message_cause_no_gap_and_no_duplicate() {
     let topic = "gaps";
-    let producer = producer(options(&SHARED.plaintext));
+    let producer = producer(options_for_broker(&SHARED_BROKER.plaintext));
     // The large value is random, so that compression does not bring it under the topic's `max.message.bytes`.
     let mut rng = TestRng::new(1, 0);
-    let large = String::from_iter((0..40_000).map(|_| format!("{:010}", rng.below(10_000_000_000))));
-    let values =
-        Vec::from_iter((0..3_000).map(|n| if n == 1_500 { large.clone() } else { format!("{n:0300}") }));
+    let large_value = String::from_iter((0..40_000).map(|_| format!("{:010}", rng.below(10_000_000_000))));
+    let values = Vec::from_iter(
+        (0..3_000).map(|n| if n == 1_500 { large_value.clone() } else { format!("{n:0300}") }),
+    );
     let messages = Vec::from_iter(values.iter().map(|value| message(topic, "key", value)));
-    let mut stored = BTreeSet::new();
+    let mut stored_indexes = BTreeSet::new();
 
-    assert_fails(producer.send(&messages, &mut stored).await, &["topic gaps does not exist", "create it"]);
-    SHARED.create_topic(topic, "--config max.message.bytes=200000");
+    assert_fails(
+        producer.send(&messages, &mut stored_indexes).await,
+        &["topic gaps does not exist", "create it"],
+    );
+    SHARED_BROKER.create_topic(topic, "--config max.message.bytes=200000");
     // The first send stores the messages before the oversized one. Each retry starts with the oversized
     // message, and must not store any later message.
     for _ in 0..4 {
-        assert_fails(producer.send(&messages, &mut stored).await, &["topic gaps", "max.message.bytes"]);
-        assert_eq!(stored, (0..1_500).collect());
+        assert_fails(
+            producer.send(&messages, &mut stored_indexes).await,
+            &["topic gaps", "max.message.bytes"],
+        );
+        assert_eq!(stored_indexes, (0..1_500).collect());
     }
-    SHARED.configure_topic(topic, "max.message.bytes=1000000");
-    producer.send(&messages, &mut stored).await.expect("sent");
+    SHARED_BROKER.configure_topic(topic, "max.message.bytes=1000000");
+    producer.send(&messages, &mut stored_indexes).await.expect("sent");
 
-    let records = Consumer::start(&SHARED, topic).take(values.len()).await;
+    let records = Consumer::start(&SHARED_BROKER, topic).take(values.len()).await;
     assert_eq!(records.iter().zip(&values).position(|(record, value)| record.value != *value), None);
 }
 
 #[tokio::test]
 #[ignore = "needs Java and Maven"]
 async fn a_send_waits_for_room_in_a_full_queue() {
-    SHARED.create_topic("full", "");
-    let producer = producer(options(&SHARED.plaintext));
+    SHARED_BROKER.create_topic("full", "");
+    let producer = producer(options_for_broker(&SHARED_BROKER.plaintext));
     let messages = vec![message("full", "key", &"x".repeat(900_000)); 45];
     assert_eq!(producer.send(&messages, &mut BTreeSet::new()).await, Ok(()));
 }
@@ -100,60 +112,70 @@ async fn a_send_waits_for_room_in_a_full_queue() {
 #[ignore = "needs Java and Maven"]
 async fn tls_and_sasl_work_and_their_failures_name_the_setting() {
     let topic = "secure";
-    SHARED.create_topic(topic, "");
-    let tls = |ca: &str| TlsFiles { ca: Some(SHARED.file(ca)), ..TlsFiles::default() };
-    let login = |mechanism, password: &str, ca: &str| Options {
+    SHARED_BROKER.create_topic(topic, "");
+    let tls = |ca: &str| TlsFiles { ca: Some(SHARED_BROKER.file(ca)), ..TlsFiles::default() };
+    let sasl_options = |mechanism, password: &str, ca: &str| Options {
         tls: Some(tls(ca)),
         sasl: Some(SaslCredentials { mechanism, username: USER.to_owned(), password: password.to_owned() }),
-        ..options(&SHARED.sasl_ssl)
+        ..options_for_broker(&SHARED_BROKER.sasl_ssl)
     };
-    let mutual = |tls| Options { tls: Some(tls), ..options(&SHARED.mutual_tls) };
+    let mutual_tls_options =
+        |tls| Options { tls: Some(tls), ..options_for_broker(&SHARED_BROKER.mutual_tls) };
     let send = |options| async move { send_one(&producer(options), topic).await };
 
     let identity = TlsFiles {
-        certificate: Some(SHARED.file("client.crt")),
-        key: Some(SHARED.file("client.key")),
+        certificate: Some(SHARED_BROKER.file("client.crt")),
+        key: Some(SHARED_BROKER.file("client.key")),
         ..tls("ca.crt")
     };
-    assert_eq!(send(mutual(identity)).await, Ok(()));
+    assert_eq!(send(mutual_tls_options(identity)).await, Ok(()));
     for mechanism in [SaslMechanism::Plain, SaslMechanism::ScramSha256, SaslMechanism::ScramSha512] {
-        assert_eq!(send(login(mechanism, PASSWORD, "ca.crt")).await, Ok(()), "{mechanism:?}");
+        assert_eq!(send(sasl_options(mechanism, PASSWORD, "ca.crt")).await, Ok(()), "{mechanism:?}");
     }
 
-    let wrong = format!("{PASSWORD}!");
+    let wrong_password = format!("{PASSWORD}!");
     // `127.1` is the same address, but the broker's certificate does not list that spelling.
-    let by_name = vec![SHARED.sasl_ssl.replace("127.0.0.1", "127.1")];
+    let brokers_not_in_certificate = vec![SHARED_BROKER.sasl_ssl.replace("127.0.0.1", "127.1")];
     let cases: [(Options, &[&str]); 7] = [
-        (login(SaslMechanism::Plain, &wrong, "ca.crt"), &["refused the login", "`sasl_password`"]),
-        (login(SaslMechanism::ScramSha512, &wrong, "ca.crt"), &["refused the login", "`sasl_password`"]),
-        (login(SaslMechanism::Plain, PASSWORD, "absent.crt"), &["cannot read", "absent.crt", "`ca`"]),
-        (login(SaslMechanism::Plain, PASSWORD, "server.properties"), &["ssl.ca.location", "PEM"]),
         (
-            Options { brokers: by_name, ..login(SaslMechanism::Plain, PASSWORD, "ca.crt") },
+            sasl_options(SaslMechanism::Plain, &wrong_password, "ca.crt"),
+            &["refused the login", "`sasl_password`"],
+        ),
+        (
+            sasl_options(SaslMechanism::ScramSha512, &wrong_password, "ca.crt"),
+            &["refused the login", "`sasl_password`"],
+        ),
+        (sasl_options(SaslMechanism::Plain, PASSWORD, "absent.crt"), &["cannot read", "absent.crt", "`ca`"]),
+        (sasl_options(SaslMechanism::Plain, PASSWORD, "server.properties"), &["ssl.ca.location", "PEM"]),
+        (
+            Options {
+                brokers: brokers_not_in_certificate,
+                ..sasl_options(SaslMechanism::Plain, PASSWORD, "ca.crt")
+            },
             &["names its address"],
         ),
-        (mutual(tls("ca.crt")), &["`certificate`"]),
-        (options(&SHARED.sasl_ssl), &["`tls`"]),
+        (mutual_tls_options(tls("ca.crt")), &["`certificate`"]),
+        (options_for_broker(&SHARED_BROKER.sasl_ssl), &["`tls`"]),
     ];
     let failures =
         cases.map(|(options, expected)| async move { assert_fails(send(options).await, expected) });
-    let repaired = async {
-        fs::copy(SHARED.file("other-ca.crt"), SHARED.file("replaced.crt")).expect("a copy");
-        let producer = producer(login(SaslMechanism::Plain, PASSWORD, "replaced.crt"));
+    let recovery_after_ca_fix = async {
+        fs::copy(SHARED_BROKER.file("other-ca.crt"), SHARED_BROKER.file("replaced.crt")).expect("a copy");
+        let producer = producer(sasl_options(SaslMechanism::Plain, PASSWORD, "replaced.crt"));
         assert_fails(send_one(&producer, topic).await, &["certificate verify failed", "`ca`"]);
-        fs::copy(SHARED.file("ca.crt"), SHARED.file("replaced.crt")).expect("a copy");
+        fs::copy(SHARED_BROKER.file("ca.crt"), SHARED_BROKER.file("replaced.crt")).expect("a copy");
         assert_eq!(send_one(&producer, topic).await, Ok(()));
     };
-    tokio::join!(join_all(failures), repaired);
+    tokio::join!(join_all(failures), recovery_after_ca_fix);
 }
 
 #[tokio::test]
 #[ignore = "waits for the send timeout"]
 async fn a_dead_broker_fails_the_send_and_does_not_delay_closing() {
-    let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let addresses = [free_address(), silent.local_addr().expect("an address").to_string()];
+    let silent_listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let addresses = [free_address(), silent_listener.local_addr().expect("an address").to_string()];
     join_all(addresses.iter().map(|address| async move {
-        let producer = producer(options(address));
+        let producer = producer(options_for_broker(address));
         assert_fails(send_one(&producer, "any").await, &["cannot reach Kafka", address, "`brokers`"]);
 
         let cancelled = tokio::time::timeout(Duration::from_millis(200), send_one(&producer, "any")).await;

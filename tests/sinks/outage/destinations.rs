@@ -13,7 +13,7 @@ use engine::{EventId, OrderId};
 use serde_json::Value;
 use tokio::net::TcpSocket;
 
-use super::{SHARDS, step_timeout};
+use super::{SHARD_COUNT, step_timeout};
 #[cfg(feature = "kafka")]
 use crate::kafka::{broker, consumer::Consumer};
 use crate::postgres::server::PostgresServer;
@@ -89,13 +89,16 @@ impl Destinations {
 
     /// Stops PostgreSQL once it has the products and a delivery cursor for every shard. Without cursors,
     /// flashsale would later copy its current state to PostgreSQL instead of delivering the stored events.
-    pub(super) async fn stop_postgres_once_synced(&mut self, products: usize) {
+    pub(super) async fn stop_postgres_once_synced(&mut self, product_count: usize) {
         const IS_SYNCED_SQL: &str = "SELECT (SELECT count(*) FROM flashsale.products) = $1
             AND (SELECT count(sequence) FROM flashsale.cursors) = $2";
-        let (admin, products) =
-            (self.postgres.connect_as_admin().await, i64::try_from(products).expect("few products"));
+        let (admin, product_count) =
+            (self.postgres.connect_as_admin().await, i64::try_from(product_count).expect("few products"));
         wait_until("PostgreSQL has the products", step_timeout(), async || {
-            admin.query_one(IS_SYNCED_SQL, &[&products, &i64::from(SHARDS)]).await.is_ok_and(|row| row.get(0))
+            admin
+                .query_one(IS_SYNCED_SQL, &[&product_count, &i64::from(SHARD_COUNT)])
+                .await
+                .is_ok_and(|row| row.get(0))
         })
         .await;
         self.postgres.stop();
@@ -112,11 +115,11 @@ impl Destinations {
     pub(super) async fn start_postgres_and_webhook(&mut self) {
         self.postgres_socket = None;
         self.postgres.restart(&[]).await;
-        let arrivals = Arc::clone(&self.webhook_orders);
+        let delivered_orders = Arc::clone(&self.webhook_orders);
         let receive = async move |body: Bytes| {
             let body: Value = serde_json::from_slice(&body).expect("the body is JSON");
             let events = body["data"].as_array().expect("a list").iter().map(DeliveredOrder::from_event);
-            arrivals.lock().expect("lock is not poisoned").extend(events);
+            delivered_orders.lock().expect("lock is not poisoned").extend(events);
         };
         let socket = self.webhook_socket.take().expect("the receiver starts once");
         let listener = socket.listen(16).expect("the socket listens");
@@ -143,25 +146,25 @@ impl Destinations {
         // `xmin` is the id of the transaction that wrote the row.
         let sql = "SELECT id::text, sequence FROM flashsale.orders ORDER BY xmin::text::bigint, sequence";
         let rows = self.postgres.connect_as_admin().await.query(sql, &[]).await.expect("the orders are read");
-        let arrival = |row: tokio_postgres::Row| DeliveredOrder {
+        let to_delivered_order = |row: tokio_postgres::Row| DeliveredOrder {
             order: row.get::<_, &str>(0).parse().expect("an order id"),
             sequence: row.get::<_, i64>(1).cast_unsigned(),
         };
-        rows.into_iter().map(arrival).collect()
+        rows.into_iter().map(to_delivered_order).collect()
     }
 
     #[cfg(feature = "kafka")]
     async fn read_kafka(&self, order_count: usize) -> Vec<DeliveredOrder> {
         let mut consumer = Consumer::start(&self.kafka.lock().expect("lock is not poisoned"), "orders");
-        let (mut arrivals, mut orders) = (Vec::new(), std::collections::HashSet::new());
+        let (mut delivered_orders, mut orders) = (Vec::new(), std::collections::HashSet::new());
         while orders.len() < order_count {
             let record = consumer.next().await;
             let event: Value = serde_json::from_slice(record.value.as_bytes()).expect("the value is JSON");
             assert_eq!(event["data"]["product_id"], record.key);
-            let arrival = DeliveredOrder::from_event(&event);
-            orders.insert(arrival.order);
-            arrivals.push(arrival);
+            let delivered_order = DeliveredOrder::from_event(&event);
+            orders.insert(delivered_order.order);
+            delivered_orders.push(delivered_order);
         }
-        arrivals
+        delivered_orders
     }
 }

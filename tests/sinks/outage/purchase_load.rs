@@ -16,7 +16,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-const CONNECTIONS: usize = 256;
+const CONNECTION_COUNT: usize = 256;
 /// Timeout of one request. It is longer than the node's own five-second timeout for a shard's answer.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const PURCHASE_TIMEOUT: Duration = Duration::from_secs(120);
@@ -32,7 +32,7 @@ pub(super) struct PurchaseLoad {
 /// A connection that moves to the next node after each failure.
 struct BuyerConnection {
     load: Arc<PurchaseLoad>,
-    node: usize,
+    node_index: usize,
     stream: Option<TcpStream>,
     response: Vec<u8>,
 }
@@ -40,7 +40,7 @@ struct BuyerConnection {
 impl PurchaseLoad {
     pub(super) fn new(cluster: &Cluster, products: &[String]) -> Arc<PurchaseLoad> {
         Arc::new(PurchaseLoad {
-            addresses: cluster.nodes.iter().map(|node| node.http).collect(),
+            addresses: cluster.nodes.iter().map(|node| node.http_address).collect(),
             products: products.to_vec(),
             next_buyer: AtomicUsize::new(0),
             fault_is_due: Notify::new(),
@@ -56,8 +56,8 @@ impl PurchaseLoad {
     ) -> Vec<OrderId> {
         assert!(!buyers.is_empty(), "FLASHSALE_ORDERS is too small");
         self.next_buyer.store(buyers.start, Ordering::Relaxed);
-        let clients = JoinSet::from_iter((0..CONNECTIONS).map(|node| {
-            BuyerConnection { load: Arc::clone(self), node, stream: None, response: Vec::new() }
+        let clients = JoinSet::from_iter((0..CONNECTION_COUNT).map(|node_index| {
+            BuyerConnection { load: Arc::clone(self), node_index, stream: None, response: Vec::new() }
                 .run(buyers.clone())
         }));
         let delayed_fault = async {
@@ -106,7 +106,7 @@ impl BuyerConnection {
                 Ok(Ok(_)) => panic!("buyer {buyer} was refused: {response}"),
             }
             assert!(started_at.elapsed() < PURCHASE_TIMEOUT, "buyer {buyer} gave up: {result:?} {response}");
-            (self.node, self.stream) = (self.node + 1, None);
+            (self.node_index, self.stream) = (self.node_index + 1, None);
             let_time_pass(RETRY_DELAY).await;
         }
     }
@@ -114,7 +114,7 @@ impl BuyerConnection {
     /// Reads the whole response into `self.response`, and returns its status.
     async fn send(&mut self, request: &str) -> io::Result<u16> {
         self.response.clear();
-        let address = self.load.addresses[self.node % self.load.addresses.len()];
+        let address = self.load.addresses[self.node_index % self.load.addresses.len()];
         let stream = match &mut self.stream {
             Some(stream) => stream,
             None => self.stream.insert(TcpStream::connect(address).await?),

@@ -11,7 +11,7 @@ use super::{assert_error, new_sink, start_shard_and_sink};
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn a_new_sink_copies_memory_and_archive_and_restarts_after_a_failure() {
+async fn backfill_copies_live_and_archived_orders_and_can_be_retried() {
     let server = PostgresServer::start().await;
     let (mut shard, sink, admin) =
         (TestShard::new(0), new_sink(&server.url()), server.connect_as_admin().await);
@@ -35,7 +35,7 @@ async fn a_new_sink_copies_memory_and_archive_and_restarts_after_a_failure() {
 
     shard.archive.insert(number, file);
     assert_eq!(shard.resume(&sink).await, Ok(shard.events.len() as u64));
-    shard.hold("new", "late", "gift");
+    shard.reserve("new", "late", "gift");
     shard.deliver(&sink).await.expect("events follow the backfill");
     let counts = "SELECT count(*), count(*) FILTER (WHERE buyer_id = '[erased]'),
         (SELECT count(*) FROM flashsale.refunds), (SELECT count(*) FROM flashsale.reservations) FROM flashsale.orders";
@@ -46,7 +46,7 @@ async fn a_new_sink_copies_memory_and_archive_and_restarts_after_a_failure() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn missed_events_end_holds_and_erase_buyers_and_a_stale_leader_cannot_undo_that() {
+async fn backfill_applies_missed_changes_and_refuses_a_stale_leader() {
     let server = PostgresServer::start().await;
     let ((mut shard, sink), admin) = (start_shard_and_sink(&server).await, server.connect_as_admin().await);
     let mut stale = TestShard::new(0);
@@ -54,9 +54,9 @@ async fn missed_events_end_holds_and_erase_buyers_and_a_stale_leader_cannot_undo
     // The backfill reads the stored reservations page by page to find erased buyers. Create enough
     // reservations that those of Bob and Ann are not on the first page.
     let [_, paid] = [&mut stale, &mut shard].map(|shard| {
-        (0..10_000).for_each(|buyer| _ = shard.hold("shoe", &format!("buyer-{buyer}"), "gift"));
-        shard.hold("shoe", "bob", "gift");
-        shard.hold("shoe", "ann", "gift")
+        (0..10_000).for_each(|buyer| _ = shard.reserve("shoe", &format!("buyer-{buyer}"), "gift"));
+        shard.reserve("shoe", "bob", "gift");
+        shard.reserve("shoe", "ann", "gift")
     });
     shard.deliver(&sink).await.expect("the holds are written");
     stale.position = shard.position;
@@ -103,12 +103,12 @@ async fn a_restored_cluster_takes_over_and_other_writers_are_refused() {
     shard.deliver(&sink).await.expect("the events are written");
 
     let mut other = TestShard::new(1);
-    other.writer.sink = "second".into();
+    other.writer.sink_name = "second".into();
     assert_error(other.resume(&sink).await, &["belongs to the sink reports", "its own database"]);
     other.writer.cluster_origin_id = "second".into();
     assert_error(other.resume(&sink).await, &["belongs to another cluster", "use another database"]);
 
-    restored.writer.cluster = "restored".into();
+    restored.writer.cluster_name = "restored".into();
     assert_eq!(restored.resume(&sink).await, Ok(4));
     let orders = "SELECT buyer_id, metadata->>'note', cluster FROM flashsale.orders ORDER BY id";
     assert_eq!(query_as_text(&admin, orders).await, "[erased]|NULL|restored\nafter-backup|gift|main");

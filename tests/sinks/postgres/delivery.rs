@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use cluster::{
-    ApiRequest, Cluster, ClusterSettings, NODES, Product, ReserveAttempt, confirm_request, wait_until,
+    ApiRequest, Cluster, ClusterSettings, NODE_IDS, Product, ReservationRequest, confirm_request, wait_until,
     wait_until_empty,
 };
 use serde_json::{Value, json};
@@ -17,7 +17,7 @@ async fn sell(cluster: &Cluster, products: &[Product], buyers: std::ops::Range<u
     let node = cluster.running_nodes()[0];
     for buyer in buyers.map(|number| format!("buyer-{number}")) {
         for Product { id, .. } in products {
-            let request = ReserveAttempt::new(id, &buyer, format!("{id}-{buyer}")).request();
+            let request = ReservationRequest::new(id, &buyer, format!("{id}-{buyer}")).request();
             let request = request.body(json!({ "quantity": 1, "metadata": { "name": buyer } }));
             let hold = cluster.api.call(node, &request).await;
             assert!(hold.is_success(), "{hold:?}");
@@ -74,8 +74,8 @@ async fn sink_added_later_stays_in_sync_through_failover_erasure_and_replay() {
     let config = std::fs::read_to_string(cluster.config_path()).expect("the configuration is readable");
     let sink = format!("[[sink]]\nname = \"reports\"\ntype = \"postgres\"\nurl = \"{}\"\n", server.url());
     std::fs::write(cluster.config_path(), format!("{config}\n{sink}")).expect("the configuration is written");
-    cluster.kill(&NODES);
-    cluster.start_and_wait(&NODES).await;
+    cluster.kill(&NODE_IDS);
+    cluster.start_and_wait(&NODE_IDS).await;
     wait_for_orders(&cluster, &db, 15).await;
     wait_for_stock(&db, multi_lane_id, "100|95|5").await;
     let restock = ApiRequest::post(format!("/v1/products/{multi_lane_id}/stock-adjustments"))
@@ -96,16 +96,16 @@ async fn sink_added_later_stays_in_sync_through_failover_erasure_and_replay() {
     cluster.start_and_wait(&[leader]).await;
 
     for Product { id, .. } in &products {
-        cluster.run_cli(&NODES, &format!("product archive {id}")).await.assert_success();
+        cluster.run_cli(&NODE_IDS, &format!("product archive {id}")).await.assert_success();
     }
-    cluster.run_cli(&NODES, "buyer erase buyer-3").await.assert_success();
+    cluster.run_cli(&NODE_IDS, "buyer erase buyer-3").await.assert_success();
     let erased =
         "SELECT count(*) FROM flashsale.reservations WHERE buyer_id = '[erased]' AND metadata = '{}'";
     wait_until("the buyer is erased", WAIT_TIMEOUT, async || query_as_text(&db, erased).await == "3").await;
     wait_for_orders(&cluster, &db, 45).await;
 
     query_as_text(&db, "DROP TABLE flashsale.orders CASCADE").await;
-    cluster.run_cli(&NODES, "sink replay reports --from oldest").await.assert_success();
+    cluster.run_cli(&NODE_IDS, "sink replay reports --from oldest").await.assert_success();
     wait_for_orders(&cluster, &db, 45).await;
     wait_for_stock(&db, multi_lane_id, "110|95|15").await;
     let traces = "SELECT count(*) FROM flashsale.orders WHERE orders::text LIKE '%\"buyer-3\"%' OR buyer_id = 'buyer-3'";

@@ -86,7 +86,7 @@ async fn recovers_from_a_full_disk() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn migrates_once_without_the_create_privilege_and_refuses_a_newer_schema() {
+async fn sink_migrates_once_without_create_privilege_and_refuses_newer_schema() {
     let server = PostgresServer::start().await;
     let (sink, admin) = (new_sink(&server.url()), server.connect_as_admin().await);
     let mut shards = [0, 1, 2, 3].map(TestShard::new);
@@ -107,6 +107,6 @@ async fn migrates_once_without_the_create_privilege_and_refuses_a_newer_schema()
     assert_error(shards[0].resume(&sink).await, &["version 99", "upgrade flashsale"]);
 
     query_as_text(&admin, "CREATE DATABASE latin OWNER shop ENCODING 'LATIN1' TEMPLATE template0").await;
-    let latin = new_sink(&format!("{}?dbname=latin", server.url()));
-    assert_error(shards[0].resume(&latin).await, &["LATIN1", "ENCODING 'UTF8'"]);
+    let latin1_sink = new_sink(&format!("{}?dbname=latin", server.url()));
+    assert_error(shards[0].resume(&latin1_sink).await, &["LATIN1", "ENCODING 'UTF8'"]);
 }

@@ -41,8 +41,8 @@ impl TestShard {
         let mut test_shard = TestShard {
             writer: WriterIdentity {
                 cluster_origin_id: "first".into(),
-                cluster: "main".into(),
-                sink: "reports".into(),
+                cluster_name: "main".into(),
+                sink_name: "reports".into(),
             },
             position: EventPosition { shard: ShardId(shard), sequence: 0, replay_count: 0 },
             events: Vec::new(),
@@ -101,7 +101,7 @@ impl TestShard {
     }
 
     /// Reserves two units, with `note` in the metadata.
-    pub(crate) fn hold(&mut self, product: &str, buyer: &str, note: &str) -> ReservationId {
+    pub(crate) fn reserve(&mut self, product: &str, buyer: &str, note: &str) -> ReservationId {
         self.reservation_count += 1;
         let reservation = ReservationId::new(self.position.shard, self.now.0, self.reservation_count);
         let metadata = Metadata::new([("note".to_owned(), note.to_owned())].into()).expect("valid metadata");
@@ -126,7 +126,7 @@ impl TestShard {
     }
 
     pub(crate) fn buy(&mut self, product: &str, buyer: &str) -> OrderId {
-        let reservation = self.hold(product, buyer, "gift");
+        let reservation = self.reserve(product, buyer, "gift");
         self.confirm(reservation)
     }
 

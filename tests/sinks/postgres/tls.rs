@@ -33,41 +33,50 @@ fn issue_certificate(
 #[ignore = "needs PostgreSQL"]
 async fn certificate_verification_follows_sslmode() {
     let mut server = PostgresServer::start().await;
-    let (url, data) = (server.url(), server.path("data").display().to_string());
-    let resume = async |query: &str| {
-        TestShard::new(0).resume(&new_sink(&format!("{url}?{}", query.replace('$', &data)))).await
+    let (url, data_dir) = (server.url(), server.path("data").display().to_string());
+    let connect_with = async |query: &str| {
+        TestShard::new(0).resume(&new_sink(&format!("{url}?{}", query.replace('$', &data_dir)))).await
     };
-    assert_error(resume("sslmode=require").await, &["does not support TLS", "check sslmode"]);
-    assert_error(resume("channel_binding=require").await, &["channel binding", "channel_binding in"]);
-    let unreadable =
-        format!("{url}?sslmode=verify-ca&sslrootcert={data}/none.crt").parse().expect("a valid URL");
-    assert_error(Sink::new(&unreadable).map(drop), &["cannot read sslrootcert", "none.crt"]);
+    assert_error(connect_with("sslmode=require").await, &["does not support TLS", "check sslmode"]);
+    assert_error(connect_with("channel_binding=require").await, &["channel binding", "channel_binding in"]);
+    let missing_root_cert_url =
+        format!("{url}?sslmode=verify-ca&sslrootcert={data_dir}/none.crt").parse().expect("a valid URL");
+    assert_error(Sink::new(&missing_root_cert_url).map(drop), &["cannot read sslrootcert", "none.crt"]);
 
     let ca = issue_certificate(&server, "ca", "ca.invalid", None);
     issue_certificate(&server, "self", "127.0.0.1", None);
     for (name, host) in [("right", "127.0.0.1"), ("wrong", "db.invalid"), ("shop", "shop.invalid")] {
         issue_certificate(&server, name, host, Some(&ca));
     }
-    let rules = "hostssl shop shop 127.0.0.1/32 scram-sha-256";
-    server.write_file("data/pg_hba.conf", rules);
+    let hba_rule = "hostssl shop shop 127.0.0.1/32 scram-sha-256";
+    server.write_file("data/pg_hba.conf", hba_rule);
     server.restart(&["ssl=on", "ssl_cert_file=wrong.crt", "ssl_key_file=wrong.key"]).await;
     for query in ["", "sslmode=require&channel_binding=require", "sslmode=verify-ca&sslrootcert=$/ca.crt"] {
-        assert_eq!(resume(query).await, Ok(0), "{query}");
+        assert_eq!(connect_with(query).await, Ok(0), "{query}");
     }
-    assert_error(resume("sslmode=disable").await, &["no encryption", "pg_hba.conf"]);
-    assert_error(resume("sslmode=require&sslrootcert=$/self.crt").await, &["UnknownIssuer", "sslrootcert"]);
-    assert_error(resume("sslmode=verify-full&sslrootcert=$/ca.crt").await, &["not valid for name"]);
+    assert_error(connect_with("sslmode=disable").await, &["no encryption", "pg_hba.conf"]);
+    assert_error(
+        connect_with("sslmode=require&sslrootcert=$/self.crt").await,
+        &["UnknownIssuer", "sslrootcert"],
+    );
+    assert_error(connect_with("sslmode=verify-full&sslrootcert=$/ca.crt").await, &["not valid for name"]);
 
     server.restart(&["ssl=on", "ssl_cert_file=self.crt", "ssl_key_file=self.key"]).await;
-    assert_eq!(resume("sslmode=verify-full&sslrootcert=$/self.crt").await, Ok(0));
-    assert_error(resume("sslmode=verify-full&sslrootcert=$/ca.crt").await, &["invalid peer certificate"]);
+    assert_eq!(connect_with("sslmode=verify-full&sslrootcert=$/self.crt").await, Ok(0));
+    assert_error(
+        connect_with("sslmode=verify-full&sslrootcert=$/ca.crt").await,
+        &["invalid peer certificate"],
+    );
 
-    server.write_file("data/pg_hba.conf", &format!("{rules} clientcert=verify-full"));
+    server.write_file("data/pg_hba.conf", &format!("{hba_rule} clientcert=verify-full"));
     server
         .restart(&["ssl=on", "ssl_cert_file=right.crt", "ssl_key_file=right.key", "ssl_ca_file=ca.crt"])
         .await;
-    let verified = "sslmode=verify-full&sslrootcert=$/ca.crt";
-    assert_error(resume(verified).await, &["requires a valid client certificate"]);
-    assert_eq!(resume(&format!("{verified}&sslcert=$/shop.crt&sslkey=$/shop.key")).await, Ok(0));
-    assert_error(resume("sslmode=verify-full").await, &["UnknownIssuer"]);
+    let verify_full_query = "sslmode=verify-full&sslrootcert=$/ca.crt";
+    assert_error(connect_with(verify_full_query).await, &["requires a valid client certificate"]);
+    assert_eq!(
+        connect_with(&format!("{verify_full_query}&sslcert=$/shop.crt&sslkey=$/shop.key")).await,
+        Ok(0)
+    );
+    assert_error(connect_with("sslmode=verify-full").await, &["UnknownIssuer"]);
 }

@@ -20,7 +20,7 @@ async fn events_of_every_type_update_their_rows() {
     let server = PostgresServer::start().await;
     let ((mut shard, sink), admin) = (start_shard_and_sink(&server).await, server.connect_as_admin().await);
     let order = shard.buy("shoe", "ann");
-    let reservation = shard.hold("shoe", "o'hara\\", "'); \"\\u0000\" \u{1}\n👟");
+    let reservation = shard.reserve("shoe", "o'hara\\", "'); \"\\u0000\" \u{1}\n👟");
     let charges = Some(Some(vec![ChargeLine { kind: ChargeKind::Discount, amount: -50 }]));
     shard.apply(Command::EditReservation(Box::new(EditReservation {
         reservation,
@@ -140,7 +140,7 @@ fn no_stored_text_can_contain_nul() {
 #[ignore = "needs PostgreSQL"]
 async fn only_one_of_two_leaders_applies_a_batch_even_if_one_freezes() {
     let server = PostgresServer::start().await;
-    let ((mut shard, old), new, admin) =
+    let ((mut shard, old_leader_sink), new_leader_sink, admin) =
         (start_shard_and_sink(&server).await, new_sink(&server.url()), server.connect_as_admin().await);
     let count_updates = "CREATE TABLE writes (id uuid); GRANT ALL ON writes TO shop;
         CREATE FUNCTION record() RETURNS trigger LANGUAGE plpgsql
@@ -151,17 +151,17 @@ async fn only_one_of_two_leaders_applies_a_batch_even_if_one_freezes() {
         shard.buy("shoe", &format!("buyer-{round}"));
         let write =
             |sink| sinks::postgres::Sink::write(sink, &shard.writer, shard.position, shard.pending_events());
-        let results = tokio::join!(write(&old), write(&new));
+        let results = tokio::join!(write(&old_leader_sink), write(&new_leader_sink));
         assert!(matches!(results, (Ok(()), Err(Error::CursorMoved)) | (Err(Error::CursorMoved), Ok(()))));
         // Write the committed batch again, as a leader does when it never learned whether its commit
         // succeeded.
-        assert_eq!(shard.deliver(&old).await, Err(Error::CursorMoved));
-        assert_eq!(shard.resume(&old).await, Ok(shard.events.len() as u64));
+        assert_eq!(shard.deliver(&old_leader_sink).await, Err(Error::CursorMoved));
+        assert_eq!(shard.resume(&old_leader_sink).await, Ok(shard.events.len() as u64));
     }
 
     shard.buy("shoe", "last");
     query_as_text(&admin, "BEGIN; LOCK flashsale.orders").await;
-    let mut frozen = Box::pin(old.write(&shard.writer, shard.position, shard.pending_events()));
+    let mut frozen = Box::pin(old_leader_sink.write(&shard.writer, shard.position, shard.pending_events()));
     let is_waiting =
         async || query_as_text(&admin, "SELECT count(*) FROM pg_locks WHERE NOT granted").await == "1";
     tokio::select! {
@@ -169,7 +169,7 @@ async fn only_one_of_two_leaders_applies_a_batch_even_if_one_freezes() {
         () = wait_until("the old leader has locked the cursor", WAIT_TIMEOUT, is_waiting) => {}
     }
     query_as_text(&admin, "COMMIT").await;
-    assert_eq!(new.write(&shard.writer, shard.position, shard.pending_events()).await, Ok(()));
+    assert_eq!(new_leader_sink.write(&shard.writer, shard.position, shard.pending_events()).await, Ok(()));
     assert!(frozen.await.is_err());
     assert_eq!(query_as_text(&admin, "SELECT count(*), count(DISTINCT id) FROM writes").await, "11|11");
 }

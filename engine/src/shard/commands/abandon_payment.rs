@@ -13,7 +13,8 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &AbandonPayment) -> Handl
     ctx.check_idempotency_key_unused()?;
     ctx.check_status(slot, &[ReservationStatus::Held, ReservationStatus::Paying])?;
     let no_pending_action = Refusal::Conflict(ConflictState::NoPendingAction(status));
-    let last_attempt = ctx.shard.sagas.find(command.reservation).and_then(|saga| saga.enumerate().last());
+    let last_attempt =
+        ctx.shard.sagas.find(command.reservation).and_then(|saga| saga.numbered_attempts().last());
     match last_attempt {
         Some((attempt, payment)) if matches!(payment.stage, PaymentStage::RequiresAction(_)) => {
             ctx.change_payment_attempt(slot, attempt, |payment| {
@@ -26,5 +27,5 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &AbandonPayment) -> Handl
         Some((_, payment)) if payment.error.is_some() => {}
         _ => return Err(no_pending_action),
     }
-    Ok(ctx.stored_hold_result(slot))
+    Ok(ctx.full_view_result(slot))
 }

@@ -25,15 +25,15 @@ pub(super) fn change_stock(ctx: &mut ApplyContext<'_>, command: &ChangeStock) ->
     if matches!(command.change, StockChange::Delta(delta) if delta == 0 || delta.unsigned_abs() > STOCK_MAX) {
         return Err(Refusal::Invalid(InvalidField::Delta));
     }
-    let slot = product_edit::find(ctx, &command.product)?;
+    let slot = product_edit::find_editable(ctx, &command.product)?;
     let product = ctx.shard.products.at(slot);
-    let (before, is_read_only) = (product.stock, product.archived || product.frozen);
-    let whole = product.view_across_lanes(ctx.now()).stock;
-    let delta = resolve_delta(command.change, &whole)?;
+    let (stock_before, is_read_only) = (product.stock, product.archived || product.frozen);
+    let all_lanes_stock = product.view_across_lanes(ctx.now()).stock;
+    let delta = resolve_delta(command.change, &all_lanes_stock)?;
     ctx.check_idempotency_key_unused()?;
     product_edit::check_revision(ctx, slot, command.if_revision)?;
-    if command.expected_sold.is_some_and(|sold| sold != whole.sold) {
-        return Err(Refusal::SoldMismatch { sold: whole.sold });
+    if command.expected_sold.is_some_and(|sold| sold != all_lanes_stock.sold) {
+        return Err(Refusal::SoldMismatch { sold: all_lanes_stock.sold });
     }
     if is_read_only {
         return product_edit::refuse_as_conflict(ctx, slot);
@@ -41,23 +41,28 @@ pub(super) fn change_stock(ctx: &mut ApplyContext<'_>, command: &ChangeStock) ->
     if delta != 0 {
         ctx.shard.check_no_draw_in_progress(slot)?;
     }
-    let available = before.available.checked_add_signed(delta);
-    let available = available.ok_or(Refusal::StockCommitted { held: whole.held, sold: whole.sold })?;
-    ctx.freeze_on_violation(slot, stock::check_invariant(&before))?;
+    let available = stock_before.available.checked_add_signed(delta);
+    let available = available
+        .ok_or(Refusal::StockCommitted { held: all_lanes_stock.held, sold: all_lanes_stock.sold })?;
+    ctx.freeze_on_violation(slot, stock::check_invariant(&stock_before))?;
 
     let mut adjustment = Box::new(Adjustment {
         id: command.id,
         product: command.product.clone(),
         delta,
         reason: command.reason.clone(),
-        stock: whole,
+        stock: all_lanes_stock,
         created_at: ctx.now(),
     });
     // Merchants periodically resend their stock level, which usually changes nothing. Emit no event in that
     // case.
     if delta != 0 {
         let product = ctx.shard.products.mark_changed_mut(slot);
-        product.set_stock(Stock { total: before.total.saturating_add_signed(delta), available, ..before });
+        product.set_stock(Stock {
+            total: stock_before.total.saturating_add_signed(delta),
+            available,
+            ..stock_before
+        });
         adjustment.stock = product.view_across_lanes(adjustment.created_at).stock;
         ctx.emit(|_| EventPayload::Adjustment(adjustment.clone()));
     }

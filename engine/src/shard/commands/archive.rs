@@ -27,7 +27,7 @@ pub(super) fn archive_orders(ctx: &mut ApplyContext<'_>, command: &ArchiveOrders
     {
         return Err(STALE_ARCHIVE_REFUSAL);
     }
-    let archivable_orders = command.orders.iter().map(|&id| find_archivable(shard, id));
+    let archivable_orders = command.orders.iter().map(|&id| find_archivable_order(shard, id));
     let (slots, orders): (Vec<StorageSlot>, Vec<ArchivedOrder>) =
         archivable_orders.collect::<Option<_>>().ok_or(STALE_ARCHIVE_REFUSAL)?;
     let is_distinct = slots.iter().collect::<BTreeSet<_>>().len() == slots.len();
@@ -35,15 +35,15 @@ pub(super) fn archive_orders(ctx: &mut ApplyContext<'_>, command: &ArchiveOrders
         .filter(|_| is_distinct && ArchiveOrders::new(command.file, &orders) == *command)
         .ok_or(STALE_ARCHIVE_REFUSAL)?;
 
-    let keeps_units = may_count_against_group_limit(shard, shard.orders.at(slots[0]).product);
-    slots.into_iter().for_each(|slot| remove_order(shard, slot, keeps_units));
+    let keeps_buyer_unit_count = may_count_against_group_limit(shard, shard.orders.at(slots[0]).product);
+    slots.into_iter().for_each(|slot| remove_order(shard, slot, keeps_buyer_unit_count));
     release_unused_memory(shard);
     shard.archive.put(file, &mut shard.digest);
     shard.archive.advance_generation(&mut shard.digest);
     OK_NO_RESPONSE
 }
 
-fn find_archivable(shard: &Shard, id: OrderId) -> Option<(StorageSlot, ArchivedOrder)> {
+fn find_archivable_order(shard: &Shard, id: OrderId) -> Option<(StorageSlot, ArchivedOrder)> {
     let slot = shard.orders.find(id)?;
     let order = shard.orders.at(slot);
     let product = shard.products.at(order.product);
@@ -83,11 +83,11 @@ fn may_count_against_group_limit(shard: &Shard, product: StorageSlot) -> bool {
     members.any(|member| !member.archived || member.terms.max_per_buyer_in_group.is_some())
 }
 
-fn remove_order(shard: &mut Shard, slot: StorageSlot, keeps_units: bool) {
+fn remove_order(shard: &mut Shard, slot: StorageSlot, keeps_buyer_unit_count: bool) {
     let order = shard.orders.at(slot);
     let (buyer, product, units) = (order.buyer, order.product, order.sold_units());
     shard.buyers.remove_units(buyer, shard.usage_key(product), units);
-    if keeps_units && !shard.buyers.id(buyer).is_erased() {
+    if keeps_buyer_unit_count && !shard.buyers.id(buyer).is_erased() {
         shard.set_archived_units(
             buyer,
             product,
@@ -101,8 +101,8 @@ fn remove_order(shard: &mut Shard, slot: StorageSlot, keeps_units: bool) {
 /// would slow down a running sale.
 fn release_unused_memory(shard: &mut Shard) {
     shard.buyers.release_unused();
-    shard.orders.release_unused();
-    shard.timers.release_unused();
+    shard.orders.release_unused_memory();
+    shard.timers.release_unused_memory();
 }
 
 pub(super) fn restore_order(ctx: &mut ApplyContext<'_>, command: &RestoreOrder) -> HandlerResult {
@@ -164,12 +164,12 @@ pub(super) fn rewrite_file(ctx: &mut ApplyContext<'_>, id: ArchiveFileId) -> Han
     ctx.check_operator_idempotency_key_limit()?;
     ctx.check_idempotency_key_unused()?;
     let shard = &mut *ctx.shard;
-    let old = shard
+    let old_file = shard
         .archive
         .file(id.number)
         .filter(|_| id.version == shard.archive.generation())
         .ok_or(STALE_ARCHIVE_REFUSAL)?;
-    let file = ArchiveFile { id, restored_positions: BTreeSet::new(), ..ArchiveFile::clone(old) };
+    let file = ArchiveFile { id, restored_positions: BTreeSet::new(), ..ArchiveFile::clone(old_file) };
     shard.archive.put(file, &mut shard.digest);
     shard.archive.advance_generation(&mut shard.digest);
     OK_NO_RESPONSE

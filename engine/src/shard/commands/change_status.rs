@@ -12,7 +12,7 @@ pub(super) fn run(
     if_revision: Option<u64>,
 ) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
-    let slot = product_edit::find(ctx, product)?;
+    let slot = product_edit::find_editable(ctx, product)?;
     ctx.check_idempotency_key_unused()?;
     product_edit::check_revision(ctx, slot, if_revision)?;
     let product = ctx.shard.products.at(slot);

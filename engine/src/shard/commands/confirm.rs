@@ -26,7 +26,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Confirm) -> HandlerResul
     ctx.check_status(slot, &[ReservationStatus::Held, ReservationStatus::Paying])?;
     order::check_external_payment(ctx.shard, slot)?;
     order::check_charges_set(ctx.shard, slot)?;
-    order::check_id_unused(ctx.shard, command.order)?;
+    order::check_order_id_unused(ctx.shard, command.order)?;
     let sold = ctx.check_hold_invariants(slot).and_then(|()| ctx.sell_held_units(slot));
     ctx.freeze_on_violation(product, sold)?;
     order::create(ctx, slot, command.order, OrderPayment::External(command.payment.clone()));

@@ -50,13 +50,15 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
         Command::ReturnUnits(command) => return_units::run(ctx, command),
         Command::SyncOrder(order) => sync_order::run(ctx, *order),
         Command::PaymentChanged(command) => sync_order::on_provider_event(ctx, command),
-        Command::AdvanceProviderCursor(account, cursor) => sync_order::advance_cursor(ctx, account, *cursor),
+        Command::AdvanceProviderCursor(account, cursor) => {
+            sync_order::advance_provider_cursor(ctx, account, *cursor)
+        }
         Command::ReplayEvents(command) => consumers::replay(ctx, command),
         Command::ArchiveOrders(command) => archive::archive_orders(ctx, command),
         Command::RestoreOrder(command) => archive::restore_order(ctx, command),
         Command::RewriteArchiveFile(file) => archive::rewrite_file(ctx, *file),
         Command::EraseBuyer(buyer) => erase_buyer::run(ctx, buyer),
-        Command::WaitingList(command) => waiting_lists::run(ctx, command),
+        Command::WaitingList(command) => waiting_lists::run_command(ctx, command),
         Command::SetCasRegister(cas_value) => set_cas_value::run(ctx, cas_value),
     }
 }

@@ -2,14 +2,14 @@
 //! that the shop adds to the price, such as shipping. The unit price stays, and a refused edit leaves the
 //! hold as it was.
 
-use super::attempt;
+use super::reservation_checks;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult};
 use crate::state::annotations::{Annotations, OriginalHold, ReservationEdits};
 use crate::state::reservation::Reservation;
 use crate::state::stock::StockCounter;
 use crate::state::{InvariantViolation, StorageSlot};
-use crate::types::limits::{BUYER_EDITS_MAX, CHARGES_MAX, QUANTITY_MAX};
+use crate::types::limits::{BUYER_EDITS_MAX, EXTRA_CHARGES_MAX, QUANTITY_MAX};
 use crate::types::view::ReservationStatus;
 use crate::types::{
     ChargeLine, ConflictState, EditReservation, InvalidField, PaymentMode, Refusal, UnixMillis,
@@ -43,7 +43,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
     }
     let edited = build_edited_hold(ctx.shard, hold, command)?;
     if edited.quantity > hold.quantity {
-        attempt::check_can_take_units(
+        reservation_checks::check_can_take_units(
             ctx.shard,
             product,
             (ctx.shard.buyers.id(buyer), Some(buyer)),
@@ -58,7 +58,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
         store_edited_hold(ctx.shard, slot, edited);
         ctx.emit_reservation_event(slot);
     }
-    Ok(ctx.stored_hold_result(slot))
+    Ok(ctx.full_view_result(slot))
 }
 
 /// Runs the checks that do not depend on the state.
@@ -67,7 +67,9 @@ fn validate(command: &EditReservation) -> Result<(), Refusal> {
         return Err(Refusal::Invalid(InvalidField::Quantity));
     }
     match &command.charges {
-        Some(Some(charges)) if charges.len() > CHARGES_MAX || !charges.iter().all(ChargeLine::is_valid) => {
+        Some(Some(charges))
+            if charges.len() > EXTRA_CHARGES_MAX || !charges.iter().all(ChargeLine::is_valid) =>
+        {
             Err(Refusal::Invalid(InvalidField::Charges))
         }
         _ => Ok(()),

@@ -42,7 +42,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, buyer: &BuyerId) -> HandlerResult 
         event_sequence: ctx.shard.event_sequence,
         archive_generation: ctx.shard.archive.generation(),
     };
-    ctx.shard.tombstones.put(tombstone, &mut ctx.shard.digest);
+    ctx.shard.erasure_tombstones.put(tombstone, &mut ctx.shard.digest);
     OK_NO_RESPONSE
 }
 
@@ -57,7 +57,7 @@ fn validate(shard: &Shard, buyer: &BuyerId) -> Result<(), Refusal> {
     if buyer.is_erased() {
         return Err(Refusal::Invalid(InvalidField::Buyer));
     }
-    if !shard.tombstones.has_capacity_for(&erasures::buyer_hash(secret, buyer)) {
+    if !shard.erasure_tombstones.has_capacity_for(&erasures::buyer_hash(secret, buyer)) {
         return Err(Refusal::Invalid(InvalidField::Erasures));
     }
     Ok(())
@@ -96,7 +96,7 @@ fn has_open_payment(shard: &Shard, buyer: StorageSlot) -> bool {
     let open_reservations = shard.pending_tasks.open_reservations(None).filter(|&id| belongs_to_buyer(id));
     let mut sagas = open_reservations.filter_map(|id| shard.sagas.find(id));
     shard.orders.of_buyer(buyer).any(is_pending)
-        || sagas.any(|saga| saga.open_until().any(|until| until == UnixMillis::NEVER))
+        || sagas.any(|saga| saga.open_until_times().any(|until| until == UnixMillis::NEVER))
 }
 
 fn counts_against_limit(shard: &Shard, usage: &ProductUsage) -> bool {

@@ -13,10 +13,10 @@ use crate::types::{ConflictState, InvalidField, Refusal, Stock};
 
 /// Moves the units from the source lane's stock into transit. They can be sold again after [`receive`].
 pub(super) fn send(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> HandlerResult {
-    let (slot, to) = find_link(ctx, transfer, transfer.from, transfer.to)?;
-    if transfer.number <= to.last_sent_number {
-        return if conflicts_with_pending(transfer, &to) {
-            refuse_mismatch(to.last_sent_number)
+    let (slot, destination_link) = validate_and_find_link(ctx, transfer, transfer.from, transfer.to)?;
+    if transfer.number <= destination_link.last_sent_number {
+        return if conflicts_with_pending(transfer, &destination_link) {
+            refuse_mismatch(destination_link.last_sent_number)
         } else {
             OK_NO_RESPONSE
         };
@@ -26,24 +26,24 @@ pub(super) fn send(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> Handl
     if stock.available < transfer.units {
         return Err(Refusal::SoldOut { available: stock.available, may_become_available: stock.held > 0 });
     }
-    if to.units_in_transit > 0 || transfer.number - to.last_sent_number > 1 {
-        return refuse_mismatch(to.last_sent_number);
+    if destination_link.units_in_transit > 0 || transfer.number - destination_link.last_sent_number > 1 {
+        return refuse_mismatch(destination_link.last_sent_number);
     }
     let (available, total) = (stock.available - transfer.units, stock.total.saturating_sub(transfer.units));
-    update_lane(ctx, slot, Stock { available, total, ..stock }, transfer.to, |to| {
-        (to.last_sent_number, to.units_in_transit) = (transfer.number, transfer.units);
+    update_lane(ctx, slot, Stock { available, total, ..stock }, transfer.to, |link| {
+        (link.last_sent_number, link.units_in_transit) = (transfer.number, transfer.units);
     })
 }
 
 /// Adds the units to the destination lane.
 pub(super) fn receive(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> HandlerResult {
-    let (slot, from) = find_link(ctx, transfer, transfer.to, transfer.from)?;
-    if transfer.number <= from.last_received_number {
+    let (slot, source_link) = validate_and_find_link(ctx, transfer, transfer.to, transfer.from)?;
+    if transfer.number <= source_link.last_received_number {
         return OK_NO_RESPONSE;
     }
     ctx.check_not_frozen(slot)?;
-    if transfer.number - from.last_received_number > 1 {
-        return refuse_mismatch(from.last_received_number);
+    if transfer.number - source_link.last_received_number > 1 {
+        return refuse_mismatch(source_link.last_received_number);
     }
     let stock = ctx.shard.products.at(slot).stock;
     // The stock of all lanes together is at most `STOCK_MAX`, so only a transfer that was never sent fails
@@ -52,20 +52,22 @@ pub(super) fn receive(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> Ha
         return Err(Refusal::Invalid(InvalidField::Delta));
     }
     let [available, total] = [stock.available, stock.total].map(|units| units.saturating_add(transfer.units));
-    update_lane(ctx, slot, Stock { available, total, ..stock }, transfer.from, |from| {
-        from.last_received_number = transfer.number;
+    update_lane(ctx, slot, Stock { available, total, ..stock }, transfer.from, |link| {
+        link.last_received_number = transfer.number;
     })
 }
 
 /// Clears the source lane's in-transit units after they have arrived.
 pub(super) fn settle(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> HandlerResult {
-    let (slot, to) = find_link(ctx, transfer, transfer.from, transfer.to)?;
-    if transfer.number > to.last_sent_number || conflicts_with_pending(transfer, &to) {
-        return refuse_mismatch(to.last_sent_number);
+    let (slot, destination_link) = validate_and_find_link(ctx, transfer, transfer.from, transfer.to)?;
+    if transfer.number > destination_link.last_sent_number
+        || conflicts_with_pending(transfer, &destination_link)
+    {
+        return refuse_mismatch(destination_link.last_sent_number);
     }
-    if transfer.number == to.last_sent_number && to.units_in_transit > 0 {
+    if transfer.number == destination_link.last_sent_number && destination_link.units_in_transit > 0 {
         let stock = ctx.shard.products.at(slot).stock;
-        return update_lane(ctx, slot, stock, transfer.to, |to| to.units_in_transit = 0);
+        return update_lane(ctx, slot, stock, transfer.to, |link| link.units_in_transit = 0);
     }
     OK_NO_RESPONSE
 }
@@ -73,13 +75,15 @@ pub(super) fn settle(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> Han
 /// Returns whether the pending transfer has the same number as `transfer` but a different unit count. This
 /// happens when two nodes each start a transfer at the same time. Continuing with the wrong count would
 /// create or lose units. Settled transfers need no check: they cannot be received again.
-fn conflicts_with_pending(transfer: &LaneTransfer, to: &LaneLink) -> bool {
-    transfer.number == to.last_sent_number && to.units_in_transit > 0 && transfer.units != to.units_in_transit
+fn conflicts_with_pending(transfer: &LaneTransfer, destination_link: &LaneLink) -> bool {
+    transfer.number == destination_link.last_sent_number
+        && destination_link.units_in_transit > 0
+        && transfer.units != destination_link.units_in_transit
 }
 
 /// Validates a transfer. Returns the product's storage index and the state of the transfers between the lanes
 /// `local` and `peer`, as recorded by `local`.
-fn find_link(
+fn validate_and_find_link(
     ctx: &ApplyContext<'_>,
     transfer: &LaneTransfer,
     local: u16,
@@ -109,8 +113,8 @@ fn update_lane(
     ctx.freeze_on_violation(slot, stock_check)?;
     let product = ctx.shard.products.mark_changed_mut(slot);
     if let Some(lane) = &mut product.lane {
-        let sent = product.stock.total.checked_signed_diff(stock.total).unwrap_or(0);
-        lane.net_exported_units = lane.net_exported_units.saturating_add(sent);
+        let exported_units = product.stock.total.checked_signed_diff(stock.total).unwrap_or(0);
+        lane.net_exported_units = lane.net_exported_units.saturating_add(exported_units);
     }
     product.set_stock(stock);
     if let Some(link) = product.lane.as_mut().and_then(|lane| lane.link_mut(peer)) {

@@ -67,7 +67,7 @@ pub(super) fn record_usage_reports(
     reports: &[LaneUsage],
 ) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
-    let slot = product_edit::find(ctx, product)?;
+    let slot = product_edit::find_editable(ctx, product)?;
     let lane_count = ctx.shard.products.at(slot).terms.lane_count;
     if lane_count == 1 || reports.iter().any(|report| report.lane >= lane_count) {
         return Err(Refusal::Invalid(InvalidField::Lanes));

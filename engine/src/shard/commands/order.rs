@@ -7,7 +7,7 @@ use crate::state::order::{Order, ProviderPayment};
 use crate::types::view::{OrderStatus, ReservationStatus};
 use crate::types::{ConflictState, OrderId, PaymentMode, PaymentReference, Refusal};
 
-pub(in crate::shard) fn check_id_unused(shard: &Shard, id: OrderId) -> Result<(), Refusal> {
+pub(in crate::shard) fn check_order_id_unused(shard: &Shard, id: OrderId) -> Result<(), Refusal> {
     match shard.orders.find(id) {
         Some(slot) => Err(Refusal::Conflict(ConflictState::Order(shard.orders.at(slot).status))),
         None => Ok(()),
@@ -61,7 +61,7 @@ pub(in crate::shard) fn create(
     let (payment_reference, provider_payment) = match payment {
         OrderPayment::Free => (None, None),
         OrderPayment::External(payment_reference) => (Some(payment_reference), None),
-        OrderPayment::Provider(charge) => (None, Some(charge)),
+        OrderPayment::Provider(provider_payment_details) => (None, Some(provider_payment_details)),
     };
     let reservation = ctx.shard.reservations.at(slot);
     let order = Order {

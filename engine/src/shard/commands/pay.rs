@@ -2,7 +2,7 @@
 //! reserved units is fixed when the reservation is created, so retrying a payment cannot hold them for
 //! longer.
 
-use super::{attempt, order};
+use super::{order, reservation_checks};
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::state::StorageSlot;
 use crate::state::saga::{AttemptTerms, PaymentAttempt};
@@ -19,7 +19,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Pay) -> HandlerResult {
     ctx.check_buyer_key_limit(Some(reservation.buyer))?;
     ctx.check_idempotency_key_unused()?;
     if let Some(expected) = command.params.options.expected_amount {
-        attempt::check_expected_amount(expected, reservation.amount)?;
+        reservation_checks::check_expected_amount(expected, reservation.amount)?;
     }
     ctx.check_status(slot, &[ReservationStatus::Held])?;
     let product_record = ctx.shard.products.at(product);
@@ -30,7 +30,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Pay) -> HandlerResult {
         return Err(Refusal::Conflict(ConflictState::PaymentAttemptsExhausted));
     }
     order::check_charges_set(ctx.shard, slot)?;
-    order::check_id_unused(ctx.shard, command.order)?;
+    order::check_order_id_unused(ctx.shard, command.order)?;
     ctx.freeze_on_violation(product, ctx.check_hold_invariants(slot))?;
     Ok(start_attempt(ctx, slot, command.order, &command.params))
 }

@@ -8,7 +8,7 @@ use crate::types::{
 
 /// Finds a product to edit. If its stock is split into lanes (one share per shard), only the shard with lane
 /// 0 accepts edits.
-pub(super) fn find(ctx: &ApplyContext<'_>, product: &ProductId) -> Result<StorageSlot, Refusal> {
+pub(super) fn find_editable(ctx: &ApplyContext<'_>, product: &ProductId) -> Result<StorageSlot, Refusal> {
     let slot = find_any_lane(ctx, product)?;
     if ctx.shard.products.at(slot).lane_index() == 0 {
         Ok(slot)
@@ -26,10 +26,10 @@ pub(super) fn find_any_lane(ctx: &ApplyContext<'_>, product: &ProductId) -> Resu
 pub(super) fn check_revision(
     ctx: &ApplyContext<'_>,
     product: StorageSlot,
-    required: Option<u64>,
+    required_revision: Option<u64>,
 ) -> Result<(), Refusal> {
     let revision = ctx.shard.products.at(product).revision;
-    if required.is_some_and(|required| required != revision) {
+    if required_revision.is_some_and(|required| required != revision) {
         Err(Refusal::RevisionMismatch { revision })
     } else {
         Ok(())

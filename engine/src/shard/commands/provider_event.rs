@@ -38,11 +38,11 @@ fn record_for_payment(
 ) {
     ctx.shard.change_saga(slot, |saga| {
         let matching = saga
-            .enumerate()
+            .numbered_attempts()
             .find(|(_, payment)| command.intent.is_some() && payment.intent == command.intent);
         let attempt = matching.map_or(saga.last_attempt_number(), |(attempt, _)| attempt);
         if saga.seen_events.insert(event_hash)
-            && let Some(payment) = saga.get_mut(attempt)
+            && let Some(payment) = saga.attempt_mut(attempt)
         {
             payment.event_counter.increment();
         }

@@ -30,13 +30,13 @@ pub(super) fn save(ctx: &mut ApplyContext<'_>, command: &SaveProduct) -> Handler
 fn put(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: SaveOptions<'_>) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     validate(&command.terms)?;
-    let offer = options.details.and_then(|details| details.offer_duration);
-    if offer.is_some_and(|offer| {
-        !(HOLD_DURATION_MIN..=command.terms.payment_mode.hold_duration_max()).contains(&offer)
+    let offer_duration = options.details.and_then(|details| details.offer_duration);
+    if offer_duration.is_some_and(|duration| {
+        !(HOLD_DURATION_MIN..=command.terms.payment_mode.hold_duration_max()).contains(&duration)
     }) {
         return Err(Refusal::Invalid(InvalidField::WaitingList(WaitingListField::OfferSeconds)));
     }
-    match product_edit::find(ctx, &command.product) {
+    match product_edit::find_editable(ctx, &command.product) {
         Err(Refusal::NotFound) => create(ctx, command, options),
         Err(refusal) => Err(refusal),
         Ok(slot) => update(ctx, command, options, slot),

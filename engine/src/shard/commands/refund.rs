@@ -70,8 +70,8 @@ fn start_provider_refund(
     order: StorageSlot,
     amount: u64,
 ) -> StorageSlot {
-    ctx.shard.change_provider_payment(order, |charge| {
-        charge.pending_refund_amount = charge.pending_refund_amount.saturating_add(amount)
+    ctx.shard.change_provider_payment(order, |payment| {
+        payment.pending_refund_amount = payment.pending_refund_amount.saturating_add(amount)
     });
     let is_remainder = command.amount.is_none() && ctx.is_state_machine_v2();
     let origin = if is_remainder { RefundOrigin::Remainder(amount) } else { RefundOrigin::FixedAmount };

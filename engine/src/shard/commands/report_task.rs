@@ -10,18 +10,18 @@ use crate::types::{ConflictState, RefundId, Refusal};
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &PaymentTaskReport) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     if let ProviderResult::Synced(payment) = &command.result {
-        return report_sync(ctx, command, payment);
+        return apply_observed_payment(ctx, command, payment);
     }
     match refund_id(&command.result) {
-        Some(refund) => report_refund(ctx, command, refund),
-        None => report_payment(ctx, command),
+        Some(refund) => apply_refund_result(ctx, command, refund),
+        None => apply_payment_result(ctx, command),
     }
 }
 
-fn report_payment(ctx: &mut ApplyContext<'_>, command: &PaymentTaskReport) -> HandlerResult {
+fn apply_payment_result(ctx: &mut ApplyContext<'_>, command: &PaymentTaskReport) -> HandlerResult {
     let slot = ctx.shard.find_reservation(command.reservation, None)?;
     let saga = ctx.shard.sagas.find(command.reservation).ok_or(Refusal::NotFound)?;
-    saga.get(command.attempt).ok_or(Refusal::NotFound)?;
+    saga.attempt(command.attempt).ok_or(Refusal::NotFound)?;
     ctx.check_idempotency_key_unused()?;
     let status = ctx.shard.reservations.at(slot).status;
     let transition = ctx.apply_report(slot, command);
@@ -29,7 +29,11 @@ fn report_payment(ctx: &mut ApplyContext<'_>, command: &PaymentTaskReport) -> Ha
     OK_NO_RESPONSE
 }
 
-fn report_refund(ctx: &mut ApplyContext<'_>, command: &PaymentTaskReport, refund: RefundId) -> HandlerResult {
+fn apply_refund_result(
+    ctx: &mut ApplyContext<'_>,
+    command: &PaymentTaskReport,
+    refund: RefundId,
+) -> HandlerResult {
     let slot = ctx.shard.refunds.find(refund).ok_or(Refusal::NotFound)?;
     let status = check_order(ctx, command, ctx.shard.refunds.at(slot).order)?;
     let transition = ctx.apply_refund_report(slot, command);
@@ -37,7 +41,7 @@ fn report_refund(ctx: &mut ApplyContext<'_>, command: &PaymentTaskReport, refund
     OK_NO_RESPONSE
 }
 
-fn report_sync(
+fn apply_observed_payment(
     ctx: &mut ApplyContext<'_>,
     command: &PaymentTaskReport,
     payment: &ObservedPayment,
@@ -56,8 +60,8 @@ fn check_order(
     order: StorageSlot,
 ) -> Result<OrderStatus, Refusal> {
     let order = ctx.shard.orders.at(order);
-    let charge = order.provider_payment.as_ref().filter(|charge| charge.attempt == command.attempt);
-    if charge.is_none() || order.reservation != command.reservation {
+    let matching_payment = order.provider_payment.as_ref().filter(|charge| charge.attempt == command.attempt);
+    if matching_payment.is_none() || order.reservation != command.reservation {
         return Err(Refusal::NotFound);
     }
     ctx.check_idempotency_key_unused()?;

@@ -1,7 +1,7 @@
 //! Reserves units for a buyer. If the product needs no payment, the reservation becomes an order immediately.
 
-use super::attempt::{self, BuyerLookup};
 use super::order::{self, OrderPayment};
+use super::reservation_checks::{self, BuyerLookup};
 use crate::codec::Extension;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::state::annotations::{Annotations, ReservationEdits};
@@ -31,11 +31,11 @@ pub(super) fn check_request(
     attempt: &ReservationAttempt<'_>,
 ) -> Result<(StorageSlot, BuyerLookup), Refusal> {
     let secret = ctx.shard.secret.ok_or(Refusal::NotReady)?;
-    let buyer = attempt::find_buyer(ctx.shard, &secret, attempt.reserve, ctx.buyer_hash);
+    let buyer = reservation_checks::find_buyer(ctx.shard, &secret, attempt.reserve, ctx.buyer_hash);
     ctx.check_buyer_key_limit(buyer.slot)?;
-    let product = attempt::find_product(ctx.shard, &secret, attempt)?;
+    let product = reservation_checks::find_product(ctx.shard, &secret, attempt)?;
     ctx.check_idempotency_key_unused()?;
-    attempt::check_reservable(ctx.shard, attempt, product, buyer)?;
+    reservation_checks::check_reservable(ctx.shard, attempt, product, buyer)?;
     Ok((product, buyer))
 }
 
@@ -82,7 +82,7 @@ pub(in crate::shard) fn reserve_on_behalf(
         reference: None,
         order_immediately: false,
     };
-    let buyer = attempt::find_buyer(shard, &secret, &command, None);
+    let buyer = reservation_checks::find_buyer(shard, &secret, &command, None);
     if shard.products.at(product).terms.payment_mode == PaymentMode::None {
         let slot = insert_reservation(ctx, &command, product, buyer, StockCounter::Sold)?;
         order::create(ctx, slot, order, OrderPayment::Free);
@@ -95,16 +95,17 @@ pub(in crate::shard) fn reserve_on_behalf(
     Ok(slot)
 }
 
-/// Moves the units from the available stock to `pool`, stores the reservation and counts it against the
+/// Moves the units from the available stock to `target_counter`, stores the reservation and counts it against the
 /// buyer's limits. The caller must start the expiry timer.
 pub(super) fn insert_reservation(
     ctx: &mut ApplyContext<'_>,
     command: &Reserve,
     product: StorageSlot,
     buyer: BuyerLookup,
-    pool: StockCounter,
+    target_counter: StockCounter,
 ) -> Result<StorageSlot, Refusal> {
-    let move_result = ctx.shard.products.move_units(product, StockCounter::Available, pool, command.quantity);
+    let move_result =
+        ctx.shard.products.move_units(product, StockCounter::Available, target_counter, command.quantity);
     ctx.freeze_on_violation(product, move_result)?;
     let shard = &mut *ctx.shard;
     let buyer = buyer.slot.unwrap_or_else(|| shard.buyers.add(buyer.hash, &command.buyer));

@@ -28,8 +28,8 @@ pub(super) fn on_provider_event(ctx: &mut ApplyContext<'_>, command: &PaymentCha
         ctx.shard.orders.find_by_payment(command.reservation, &command.intent).ok_or(Refusal::NotFound)?;
     ctx.check_idempotency_key_unused()?;
     check_provider_payment(ctx.shard.orders.at(slot))?;
-    ctx.shard.change_provider_payment(slot, |charge| {
-        let changes_at_provider = charge.changes_at_provider_mut();
+    ctx.shard.change_provider_payment(slot, |payment| {
+        let changes_at_provider = payment.changes_at_provider_mut();
         if changes_at_provider.seen_events.insert(hashing::hash_text(&secret, &command.event)) {
             changes_at_provider.sync_requests.increment();
         }
@@ -39,7 +39,7 @@ pub(super) fn on_provider_event(ctx: &mut ApplyContext<'_>, command: &PaymentCha
 
 /// Records that the provider's events for `account` have been handled up to the time `cursor`. The stored
 /// time never decreases.
-pub(super) fn advance_cursor(
+pub(super) fn advance_provider_cursor(
     ctx: &mut ApplyContext<'_>,
     account: &AccountName,
     cursor: UnixMillis,

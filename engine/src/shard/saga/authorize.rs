@@ -44,12 +44,14 @@ impl ApplyContext<'_> {
         slot: StorageSlot,
         attempt: u8,
         stage: PaymentStage,
-        uncaptured: u64,
+        uncaptured_amount: u64,
     ) {
-        let Some((id, mut charge)) = self.order_id_and_provider_payment(slot, attempt) else { return };
+        let Some((id, mut provider_payment)) = self.order_id_and_provider_payment(slot, attempt) else {
+            return;
+        };
         let is_captured = stage == PaymentStage::Captured;
         if is_captured {
-            charge.set_capture(CaptureStatus::Captured, uncaptured);
+            provider_payment.set_capture(CaptureStatus::Captured, uncaptured_amount);
         }
         if !self.try_sell_units(slot, attempt, id) {
             let cleanup_stage =
@@ -61,20 +63,20 @@ impl ApplyContext<'_> {
             });
         }
         self.change_payment_attempt(slot, attempt, |payment| payment.set_stage(stage));
-        order::create(self, slot, id, OrderPayment::Provider(Box::new(charge)));
+        order::create(self, slot, id, OrderPayment::Provider(Box::new(provider_payment)));
     }
 
     fn try_sell_units(&mut self, slot: StorageSlot, attempt: u8, order: OrderId) -> bool {
         let product = self.shard.reservations.at(slot).product;
-        let is_id_unused = order::check_id_unused(self.shard, order).is_ok();
+        let is_id_unused = order::check_order_id_unused(self.shard, order).is_ok();
         if !is_id_unused
             || !self.is_paying_with_attempt(slot, attempt)
             || self.check_not_frozen(product).is_err()
         {
             return false;
         }
-        let sold = self.check_hold_invariants(slot).and_then(|()| self.sell_held_units(slot));
-        self.freeze_on_violation(product, sold).is_ok()
+        let sale_result = self.check_hold_invariants(slot).and_then(|()| self.sell_held_units(slot));
+        self.freeze_on_violation(product, sale_result).is_ok()
     }
 
     fn order_id_and_provider_payment(

@@ -111,7 +111,7 @@ impl ApplyContext<'_> {
         if order == NO_SLOT {
             return;
         }
-        self.shard.change_provider_payment(order, |charge| charge.set_capture(capture, uncaptured));
+        self.shard.change_provider_payment(order, |payment| payment.set_capture(capture, uncaptured));
         self.emit_order_event(order);
     }
 }

@@ -54,8 +54,9 @@ impl ApplyContext<'_> {
     /// for an existing refund that has not failed.
     pub(super) fn on_compensation_failed(&mut self, slot: StorageSlot, attempt: u8) -> TransitionResult {
         let payment = self.payment_attempt(slot, attempt)?;
-        let was_returned = payment.stage == PaymentStage::Closed && payment.compensating_refund_id.is_some();
-        if payment.stage != PaymentStage::Compensating && !was_returned {
+        let had_refund_succeeded =
+            payment.stage == PaymentStage::Closed && payment.compensating_refund_id.is_some();
+        if payment.stage != PaymentStage::Compensating && !had_refund_succeeded {
             return Err(InvalidTransition);
         }
         let now = self.now();

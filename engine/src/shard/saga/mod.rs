@@ -59,8 +59,8 @@
 mod authorize;
 mod capture;
 mod compensate;
+mod payment_sync;
 mod refund;
-mod sync;
 mod tasks;
 mod timeout;
 mod transition;

@@ -22,7 +22,7 @@ impl ApplyContext<'_> {
         report: &PaymentTaskReport,
     ) -> TransitionResult {
         let order = self.shard.orders.at(self.shard.refunds.at(slot).order);
-        if order.provider_payment.as_ref().is_none_or(|charge| charge.capture != CaptureStatus::Captured) {
+        if order.provider_payment.as_ref().is_none_or(|payment| payment.capture != CaptureStatus::Captured) {
             return Err(InvalidTransition);
         }
         match &report.result {
@@ -95,7 +95,7 @@ impl ApplyContext<'_> {
             && self.shard.refunds.at(slot).wants_restock
             && **code == *ALREADY_REFUNDED_CODE
         {
-            self.shard.change_provider_payment(order, |charge| charge.wants_restock = true);
+            self.shard.change_provider_payment(order, |payment| payment.wants_restock = true);
         }
         // Reread the payment for two reasons. The provider usually refuses because of a refund or dispute
         // that is not recorded yet. Also, the refused request may be an earlier leader's, and a later request
@@ -129,8 +129,8 @@ impl ApplyContext<'_> {
         let adjust = |sum: u64| sum.saturating_sub(old_amount).saturating_add(amount);
         self.shard.change_refund(slot, |refund| refund.amount = amount);
         match status {
-            RefundStatus::Pending => self.shard.change_provider_payment(order, |charge| {
-                charge.pending_refund_amount = adjust(charge.pending_refund_amount)
+            RefundStatus::Pending => self.shard.change_provider_payment(order, |payment| {
+                payment.pending_refund_amount = adjust(payment.pending_refund_amount)
             }),
             RefundStatus::Succeeded => {
                 self.shard.change_order(order, |order| order.set_refunded(adjust(order.refunded_amount)))
@@ -155,10 +155,10 @@ impl ApplyContext<'_> {
             refund.error = error.cloned();
         });
         self.shard.change_order(order, |order| {
-            if let (RefundStatus::Pending, Some(charge)) = (old_status, &mut order.provider_payment) {
-                charge.pending_refund_amount = charge.pending_refund_amount.saturating_sub(amount);
+            if let (RefundStatus::Pending, Some(payment)) = (old_status, &mut order.provider_payment) {
+                payment.pending_refund_amount = payment.pending_refund_amount.saturating_sub(amount);
             }
-            order.provider_payment.iter_mut().for_each(|charge| charge.wants_restock |= wants_restock);
+            order.provider_payment.iter_mut().for_each(|payment| payment.wants_restock |= wants_restock);
             match (old_status, status) {
                 (_, RefundStatus::Succeeded) => {
                     order.set_refunded(order.refunded_amount.saturating_add(amount))
@@ -187,7 +187,8 @@ impl ApplyContext<'_> {
     /// counts are inconsistent, freezes the product (takes it off sale) and leaves the units sold.
     pub(super) fn restock_if_due(&mut self, slot: StorageSlot) {
         let order = self.shard.orders.at(slot);
-        let is_restock_requested = order.provider_payment.as_ref().is_some_and(|charge| charge.wants_restock);
+        let is_restock_requested =
+            order.provider_payment.as_ref().is_some_and(|payment| payment.wants_restock);
         if !is_restock_requested || order.restocked || order.refunded_amount < order.paid_amount() {
             return;
         }

@@ -23,7 +23,7 @@ impl Shard {
     pub fn payment_tasks_of(&self, reservation: ReservationId) -> SagaTasks {
         let saga = self.sagas.find(reservation).zip(self.reservations.find(reservation));
         let payment_tasks = saga.into_iter().flat_map(|(saga, slot)| {
-            let numbered = saga.enumerate();
+            let numbered = saga.numbered_attempts();
             numbered.filter_map(move |(attempt, payment)| {
                 self.payment_task(self.reservations.at(slot), attempt, payment)
             })
@@ -130,10 +130,11 @@ impl Shard {
     fn refund_task(&self, slot: StorageSlot) -> Option<PaymentTask> {
         let refund = self.refunds.at(slot);
         let order = self.orders.at(refund.order);
-        let (provider, charge) = (refund.provider.as_ref()?, order.provider_payment.as_ref()?);
+        let (provider_state, payment) = (refund.provider.as_ref()?, order.provider_payment.as_ref()?);
 
         let deadline = refund.open_until().filter(|until| self.now < *until)?;
-        let (intent, amount, provider_refund) = (charge.intent.clone(), refund.amount, provider.id.clone());
+        let (intent, amount, provider_refund) =
+            (payment.intent.clone(), refund.amount, provider_state.id.clone());
         let step = match provider_refund {
             Some(provider_refund) if deadline != UnixMillis::NEVER => {
                 PaymentTaskStep::Recheck { provider_refund, refund: Some(refund.id) }
@@ -144,7 +145,8 @@ impl Shard {
                 PaymentTaskStep::Refund { refund: refund.id, intent, amount, remainder_of, provider_refund }
             }
         };
-        let (step_started_at, pending_event) = (refund.created_at, provider.event_counter.pending_event());
+        let (step_started_at, pending_event) =
+            (refund.created_at, provider_state.event_counter.pending_event());
         Some(PaymentTask { step_started_at, deadline, pending_event, ..self.order_task(order, step)? })
     }
 
@@ -154,17 +156,17 @@ impl Shard {
             intent: order.provider_payment.as_ref()?.intent.clone(),
             order: order.id,
         };
-        Some(PaymentTask { pending_event: order.pending_sync(), ..self.order_task(order, step)? })
+        Some(PaymentTask { pending_event: order.pending_sync_request(), ..self.order_task(order, step)? })
     }
 
     /// Builds a task for an order's payment, with no deadline. Returns `None` until the payment is captured.
     fn order_task(&self, order: &Order, step: PaymentTaskStep) -> Option<PaymentTask> {
-        let charge =
-            order.provider_payment.as_ref().filter(|charge| charge.capture == CaptureStatus::Captured)?;
+        let payment =
+            order.provider_payment.as_ref().filter(|payment| payment.capture == CaptureStatus::Captured)?;
         Some(PaymentTask {
             reservation: order.reservation,
-            attempt: charge.attempt,
-            account: charge.account.clone(),
+            attempt: payment.attempt,
+            account: payment.account.clone(),
             product: self.products.at(order.product).id.clone(),
             buyer: self.buyers.id(order.buyer).clone(),
             price: order.price(),

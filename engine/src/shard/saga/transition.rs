@@ -19,7 +19,7 @@ impl ApplyContext<'_> {
     ) -> TransitionResult {
         let attempt = report.attempt;
         let (old_view, old_event_count) = (self.shard.reservation_view(slot), self.reservation_event_count);
-        self.transition(slot, attempt, &report.result)?;
+        self.apply_provider_result(slot, attempt, &report.result)?;
         if self.payment_attempt(slot, attempt)?.event_counter.pending_event().is_some() {
             self.change_payment_attempt(slot, attempt, |payment| {
                 payment.event_counter.mark_polled(report.last_seen_event)
@@ -31,7 +31,12 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    fn transition(&mut self, slot: StorageSlot, attempt: u8, result: &ProviderResult) -> TransitionResult {
+    fn apply_provider_result(
+        &mut self,
+        slot: StorageSlot,
+        attempt: u8,
+        result: &ProviderResult,
+    ) -> TransitionResult {
         match result {
             ProviderResult::Started => self.on_started(slot, attempt, None),
             ProviderResult::StartedWithWindow(window) => self.on_started(slot, attempt, Some(*window)),
@@ -79,7 +84,7 @@ impl ApplyContext<'_> {
         &mut self,
         slot: StorageSlot,
         attempt: u8,
-        window: Option<DurationMillis>,
+        authorization_window: Option<DurationMillis>,
     ) -> TransitionResult {
         if self.attempt_stage(slot, attempt)? != PaymentStage::Queued {
             return Err(InvalidTransition);
@@ -87,7 +92,7 @@ impl ApplyContext<'_> {
         let now = self.now();
         self.change_payment_attempt(slot, attempt, |payment| {
             (payment.started_at, payment.step_started_at) = (Some(now), now);
-            payment.terms.0.authorization_window = window;
+            payment.terms.0.authorization_window = authorization_window;
             payment.set_stage(PaymentStage::Started);
         });
         Ok(())
@@ -157,7 +162,7 @@ impl ApplyContext<'_> {
         attempt: u8,
     ) -> Result<&PaymentAttempt, InvalidTransition> {
         let saga = self.shard.sagas.find(self.shard.reservations.at(slot).id);
-        saga.and_then(|saga| saga.get(attempt)).ok_or(InvalidTransition)
+        saga.and_then(|saga| saga.attempt(attempt)).ok_or(InvalidTransition)
     }
 
     pub(super) fn attempt_stage(
@@ -175,7 +180,7 @@ impl ApplyContext<'_> {
         change: impl FnOnce(&mut PaymentAttempt),
     ) {
         self.shard.change_saga(slot, |saga| {
-            if let Some(payment) = saga.get_mut(attempt) {
+            if let Some(payment) = saga.attempt_mut(attempt) {
                 change(payment);
             }
         });

@@ -13,15 +13,15 @@ fn audit(shard: &Shard) -> PaymentAudit {
     shard.snapshot().audit_payments(Some(&product_id()))
 }
 
-fn change_order(shard: &mut Shard, number: u64, change: impl FnOnce(&mut Order)) {
-    let slot = shard.orders.find(order_id(number)).expect("the order exists");
+fn change_order(shard: &mut Shard, order_number: u64, change: impl FnOnce(&mut Order)) {
+    let slot = shard.orders.find(order_id(order_number)).expect("the order exists");
     shard.orders.change(slot, change);
 }
 
-fn set_stage(shard: &mut Shard, number: u64, stage: PaymentStage) {
+fn set_stage(shard: &mut Shard, reservation_number: u64, stage: PaymentStage) {
     shard
         .sagas
-        .update(reservation_id(number), |saga| saga.attempts[0].set_stage(stage))
+        .update(reservation_id(reservation_number), |saga| saga.attempts[0].set_stage(stage))
         .expect("the saga exists");
 }
 
@@ -37,8 +37,11 @@ fn assert_mismatches(corrupt: impl FnOnce(&mut Shard), number: u64, expected: &[
     let mismatch = |&kind| PaymentMismatch { reservation: reservation_id(number), order, kind };
     assert_eq!(result.mismatches.items, expected.iter().map(mismatch).collect::<Vec<_>>());
     assert_eq!(result.mismatches.count, expected.len() as u64);
-    let other = parse_text("other");
-    assert!(shard.snapshot().audit_payments(Some(&other)).is_consistent(), "other products are unaffected");
+    let other_product = parse_text("other");
+    assert!(
+        shard.snapshot().audit_payments(Some(&other_product)).is_consistent(),
+        "other products are unaffected"
+    );
 }
 
 #[test]
@@ -125,11 +128,11 @@ fn over_refund_is_tolerated_only_until_the_payment_is_read_again() {
     let over_refund = |shard: &mut Shard, has_pending_sync: bool| {
         change_order(shard, 4, |order| {
             order.refunded_amount = order.amount;
-            let outside =
+            let provider_changes =
                 order.provider_payment.as_mut().expect("the order has a charge").changes_at_provider_mut();
-            outside.uncaptured_amount = 1;
+            provider_changes.uncaptured_amount = 1;
             if has_pending_sync {
-                outside.sync_requests.increment();
+                provider_changes.sync_requests.increment();
             }
         })
     };
@@ -189,7 +192,7 @@ fn open_alarm_is_listed_but_not_a_mismatch() {
     let alarm = &result.alarms.capture_failed.items[0];
     assert_eq!((alarm.reservation, alarm.attempt, &alarm.product), (reservation_id(3), 1, &product_id()));
     assert_eq!(alarm.intent.as_deref(), Some("pi-3"));
-    let other = parse_text("other");
-    let other_product_audit = shard.snapshot().audit_payments(Some(&other));
+    let other_product = parse_text("other");
+    let other_product_audit = shard.snapshot().audit_payments(Some(&other_product));
     assert_eq!(other_product_audit.alarms.counts(), AlarmCounts::default(), "other products have no alarms");
 }

@@ -11,7 +11,10 @@ use crate::types::waiting_lists::{
 };
 use crate::types::{BuyerId, CommandSuccess, InvalidField, Refusal, ShardResponse, UnixMillis};
 
-pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &WaitingListCommand) -> HandlerResult {
+pub(in crate::shard) fn run_command(
+    ctx: &mut ApplyContext<'_>,
+    command: &WaitingListCommand,
+) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     ctx.check_idempotency_key_unused()?;
     let product = match command {
@@ -28,10 +31,14 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &WaitingListCom
         WaitingListCommand::Shuffle { queue, seed } => {
             return queue::set_shuffle_seed(ctx.shard, *queue, *seed).and(OK_NO_RESPONSE);
         }
-        WaitingListCommand::CommitDraw { draw, commitment } => draw::commit(ctx.shard, *draw, *commitment)?,
-        WaitingListCommand::RevealDraw { draw, signature } => draw::reveal(ctx.shard, *draw, *signature)?,
+        WaitingListCommand::CommitDraw { draw, commitment } => {
+            draw::record_commitment(ctx.shard, *draw, *commitment)?
+        }
+        WaitingListCommand::RevealDraw { draw, signature } => {
+            draw::record_beacon_signature(ctx.shard, *draw, *signature)?
+        }
         WaitingListCommand::AllocateDraw { draw, start, entries } => {
-            draw::allocate(ctx, *draw, *start, entries)?
+            draw::allocate_units(ctx, *draw, *start, entries)?
         }
     };
     ctx.run_due_waiting_list_steps();

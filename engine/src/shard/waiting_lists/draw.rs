@@ -2,7 +2,7 @@
 //!
 //! The leader does the expensive work on another thread. It hashes the entries and the stock into a
 //! commitment, verifies the signature from a public randomness beacon, and ranks the entries. It then submits
-//! the results as commands, which [`commit`], [`reveal`] and [`allocate`] apply. Each of these returns one
+//! the results as commands, which [`record_commitment`], [`record_beacon_signature`] and [`allocate_units`] apply. Each of these returns one
 //! product of the group, which the caller needs to build the response.
 
 use std::collections::BTreeSet;
@@ -105,7 +105,7 @@ fn require_phase(
 }
 
 /// Records the commitment, which the leader computed after entries closed.
-pub(super) fn commit(
+pub(super) fn record_commitment(
     shard: &mut Shard,
     id: WaitingListId,
     commitment: [u8; 32],
@@ -119,7 +119,7 @@ pub(super) fn commit(
 }
 
 /// Records the beacon's signature, which seeds the ranking, and starts allocating units.
-pub(super) fn reveal(
+pub(super) fn record_beacon_signature(
     shard: &mut Shard,
     id: WaitingListId,
     signature: [u8; 48],
@@ -134,7 +134,7 @@ pub(super) fn reveal(
 
 /// Decides whether each of the next entries in the ranking wins or loses. `entry_numbers` lists those entries
 /// in ranking order. `start` must equal the number of entries decided so far, so that none is decided twice.
-pub(super) fn allocate(
+pub(super) fn allocate_units(
     ctx: &mut ApplyContext<'_>,
     id: WaitingListId,
     start: u32,

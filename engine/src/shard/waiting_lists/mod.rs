@@ -15,7 +15,7 @@ mod queue;
 mod views;
 mod waitlist;
 
-pub(super) use commands::run;
+pub(super) use commands::run_command;
 pub use views::DrawSnapshot;
 
 use super::Shard;
@@ -50,7 +50,7 @@ impl Shard {
     /// the buyer.
     pub(super) fn check_admitted(&self, product: StorageSlot, buyer: &BuyerId) -> Result<(), Refusal> {
         let is_admitted =
-            |place: &WaitingListEntry| place.status == EntryStatus::Admitted && self.now < place.deadline;
+            |entry: &WaitingListEntry| entry.status == EntryStatus::Admitted && self.now < entry.deadline;
         match (self.mode_of(product), self.queue_of(product)) {
             (SaleModeKind::Open, _) => Ok(()),
             (_, Some((id, _))) if self.entry_of(id, buyer).is_some_and(is_admitted) => Ok(()),
@@ -109,7 +109,7 @@ impl Shard {
     pub(crate) fn register_list(&mut self, list: WaitingList) -> Option<WaitingListId> {
         let (id, product) = (list.id, list.product);
         self.products.enable_waiting_list_checks(product);
-        let group = self.waiting_lists.groups.entry(self.products.at(product).group).or_default();
+        let group = self.waiting_lists.groups.entry(self.products.at(product).group_number).or_default();
         let replaced = match list.kind {
             WaitingListKind::Queue(_) => group.queue.replace(id),
             WaitingListKind::Waitlist => group.waitlists.insert(product, id),
@@ -150,7 +150,7 @@ impl Shard {
         } else {
             StockSupply::SoldOut
         };
-        let Some(group) = self.waiting_lists.groups.get_mut(&product.group) else { return };
+        let Some(group) = self.waiting_lists.groups.get_mut(&product.group_number) else { return };
         if group.set_supply(slot, supply)
             && let Some(queue) = group.queue
         {
@@ -182,11 +182,11 @@ impl Shard {
     }
 
     fn group_lists_of(&self, product: StorageSlot) -> Option<&GroupLists> {
-        self.waiting_lists.groups.get(&self.products.at(product).group)
+        self.waiting_lists.groups.get(&self.products.at(product).group_number)
     }
 
     fn supply_of_group(&self, product: StorageSlot) -> StockSupply {
-        self.group_lists_of(product).map_or(StockSupply::SaleEnded, GroupLists::supply)
+        self.group_lists_of(product).map_or(StockSupply::SaleEnded, GroupLists::best_supply)
     }
 
     fn queue_of(&self, product: StorageSlot) -> Option<(WaitingListId, &QueueRecord)> {
@@ -255,7 +255,7 @@ impl Shard {
         let list = self.waiting_lists.change_list(id);
         let product = list.product;
         list.kind = WaitingListKind::Dropped;
-        if let Some(group) = self.waiting_lists.groups.get_mut(&self.products.at(product).group) {
+        if let Some(group) = self.waiting_lists.groups.get_mut(&self.products.at(product).group_number) {
             group.queue.take_if(|queue| *queue == id);
             group.draw.take_if(|draw| *draw == id);
             if group.waitlists.get(&product) == Some(&id) {
@@ -308,15 +308,15 @@ impl ApplyContext<'_> {
         // `due_steps` returns waitlists first. Spend the reserved budget in reverse order, so that many busy
         // waitlists cannot starve queues and draws.
         if is_exhausted {
-            self.take_due_steps(|access, now| access.due_steps(now).rev().take(access.step_budget).collect());
+            self.take_due_steps(|lists, now| lists.due_steps(now).rev().take(lists.step_budget).collect());
         }
     }
 
     #[inline]
     pub(super) fn run_due_waiting_list_steps(&mut self) {
         if !self.shard.waiting_lists.is_unused() {
-            self.take_due_steps(|access, now| {
-                access.due_steps(now).chain(access.due_purges(now)).take(access.step_budget).collect()
+            self.take_due_steps(|lists, now| {
+                lists.due_steps(now).chain(lists.due_purges(now)).take(lists.step_budget).collect()
             });
         }
     }

@@ -52,16 +52,16 @@ pub(super) fn set_mode(
 fn update_in_place(shard: &mut Shard, product: StorageSlot, mode: &SaleMode) -> bool {
     let is_future = |opens_at: Option<UnixMillis>| opens_at.is_some_and(|time| time > shard.now);
     // A queue or draw that has already opened cannot get an opening time in the future.
-    let keeps_opening = |old, new| is_future(old) || !is_future(new);
+    let is_valid_opening_change = |old, new| is_future(old) || !is_future(new);
     match (mode, shard.queue_of(product), shard.draw_of(product)) {
         (SaleMode::Queue(new), Some((id, queue)), _)
-            if keeps_opening(queue.settings.opens_at, new.opens_at) =>
+            if is_valid_opening_change(queue.settings.opens_at, new.opens_at) =>
         {
             set_queue_settings(shard, id, new.clone());
         }
         (SaleMode::Draw(new), _, Some((id, DrawRecord { settings: old, is_current_mode: true, .. })))
             if (old.closes_at, old.beacon) == (new.closes_at, new.beacon)
-                && keeps_opening(old.opens_at, new.opens_at) =>
+                && is_valid_opening_change(old.opens_at, new.opens_at) =>
         {
             shard.waiting_lists.change_draw(id, |draw| draw.settings = new.clone());
         }
@@ -177,11 +177,11 @@ pub(super) fn change_queue(
 
 fn set_queue_settings(shard: &mut Shard, id: WaitingListId, settings: QueueSettings) {
     // If the admission rate is raised, the next admission must not wait for the old, longer interval.
-    let latest_us =
+    let next_admission_us_max =
         shard.now.0.saturating_mul(1_000).saturating_add(super::queue::admission_interval_us(&settings));
     shard.waiting_lists.change_queue(id, |queue| {
         if queue.settings.admit_per_minute != settings.admit_per_minute {
-            queue.next_admission_us = queue.next_admission_us.min(latest_us);
+            queue.next_admission_us = queue.next_admission_us.min(next_admission_us_max);
         }
         queue.settings = settings;
     });

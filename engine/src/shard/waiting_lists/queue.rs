@@ -77,8 +77,10 @@ pub(super) fn admission_interval_us(settings: &QueueSettings) -> u64 {
 pub(super) fn plan_join(shard: &Shard, group: &GroupId, buyer: &BuyerId) -> Result<JoinPlan, Refusal> {
     let product = shard.any_product_of_group(group)?;
     let (id, queue) = shard.require_queue(product)?;
-    let place = shard.find_entry(id, buyer);
-    if let Some(slot) = place.filter(|&slot| shard.waiting_lists.entry(slot).status != EntryStatus::Expired) {
+    let entry_slot = shard.find_entry(id, buyer);
+    if let Some(slot) =
+        entry_slot.filter(|&slot| shard.waiting_lists.entry(slot).status != EntryStatus::Expired)
+    {
         return Ok(JoinPlan::Existing(slot));
     }
     if shard.supply_of_group(product) == StockSupply::SaleEnded {
@@ -112,8 +114,8 @@ pub(super) fn admit_by_operator(
     let deadline = expires_at.unwrap_or(starts_at.after(settings.admission_duration));
     for buyer in buyers {
         let shard = &mut *ctx.shard;
-        let old = shard.entry_of(id, buyer).filter(|place| place.status == EntryStatus::Admitted);
-        let old_deadline = old.map(|place| place.deadline);
+        let admitted_entry = shard.entry_of(id, buyer).filter(|entry| entry.status == EntryStatus::Admitted);
+        let old_deadline = admitted_entry.map(|entry| entry.deadline);
         let slot = shard.add_waiting_entry(
             id,
             buyer,
@@ -121,8 +123,8 @@ pub(super) fn admit_by_operator(
             (product, 1),
             None,
         );
-        shard.change_entry(slot, |place| {
-            (place.status, place.deadline) =
+        shard.change_entry(slot, |entry| {
+            (entry.status, entry.deadline) =
                 (EntryStatus::Admitted, deadline.max(old_deadline.unwrap_or_default()));
         });
         if old_deadline.is_none() {
@@ -169,7 +171,7 @@ fn next_step(shard: &Shard, list: &WaitingList, queue: &QueueRecord) -> Option<(
     let is_finished = matches!(state, QueueState::SoldOut | QueueState::Ended);
     let can_admit = state == QueueState::Admitting
         && index.waiting.len() > 0
-        && queue.admission_slots.active < queue.settings.max_active;
+        && queue.admission_slots.active_count < queue.settings.max_active;
     let steps = [
         (!queue.has_opened).then(|| (queue.settings.opens_at.unwrap_or(IMMEDIATELY), QueueStep::Open)),
         index.admitted.first().map(|&(deadline, _, slot)| (deadline, QueueStep::EndAdmission(slot))),
@@ -210,10 +212,10 @@ pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: WaitingListId) -> boo
     match (step, first) {
         (Some(QueueStep::Open), _) => shard.waiting_lists.change_queue(id, |queue| queue.has_opened = true),
         (Some(QueueStep::EndAdmission(slot)), _) => end_admission(shard, slot),
-        (Some(QueueStep::Shuffle(seed)), Some(slot)) => shard.change_entry(slot, |place| {
-            let [a, b, c, d, ..] = keyed_hash(&seed, &place.number().to_le_bytes());
+        (Some(QueueStep::Shuffle(seed)), Some(slot)) => shard.change_entry(slot, |entry| {
+            let [a, b, c, d, ..] = keyed_hash(&seed, &entry.number().to_le_bytes());
             let random = u64::from(u32::from_le_bytes([a, b, c, d]));
-            place.sort_key = PriorityTier::Shuffled.sort_key(random << 32 | u64::from(place.number()));
+            entry.sort_key = PriorityTier::Shuffled.sort_key(random << 32 | u64::from(entry.number()));
         }),
         (Some(QueueStep::SetFinished(is_finished)), _) => {
             shard.waiting_lists.change_queue(id, |queue| queue.finished_at = is_finished.then_some(now));
@@ -233,7 +235,7 @@ pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: WaitingListId) -> boo
 
 fn admit(shard: &mut Shard, id: WaitingListId, slot: StorageSlot, deadline: UnixMillis) {
     let now = shard.now;
-    shard.change_entry(slot, |place| (place.status, place.deadline) = (EntryStatus::Admitted, deadline));
+    shard.change_entry(slot, |entry| (entry.status, entry.deadline) = (EntryStatus::Admitted, deadline));
     shard.waiting_lists.change_queue(id, |queue| {
         let earliest_us = now.0.saturating_mul(1_000).saturating_sub(RATE_TOLERANCE_US);
         queue.next_admission_us =
@@ -247,23 +249,23 @@ fn admit(shard: &mut Shard, id: WaitingListId, slot: StorageSlot, deadline: Unix
 /// still pay. If there is nothing to reserve, the buyer is not at fault and waits again at the same position.
 /// That case arises because a single returned unit can cause many buyers to be admitted.
 fn end_admission(shard: &mut Shard, slot: StorageSlot) {
-    let place = shard.waiting_lists.entry(slot);
-    let hash = hashing::hash_text(&shard.secret.unwrap_or_default(), &place.buyer);
-    let (buyer, group) = (shard.buyers.find(hash, &place.buyer), shard.usage_key(place.product).group);
-    let supply = shard.supply_of_group(place.product);
+    let entry = shard.waiting_lists.entry(slot);
+    let hash = hashing::hash_text(&shard.secret.unwrap_or_default(), &entry.buyer);
+    let (buyer, group) = (shard.buyers.find(hash, &entry.buyer), shard.usage_key(entry.product).group);
+    let supply = shard.supply_of_group(entry.product);
     if buyer.is_some_and(|buyer| shard.buyers.live_reservations_of_group(buyer, group).next().is_some()) {
         shard.end_entry(slot, EntryStatus::Done);
-    } else if !place.has_admission_slot() || supply == StockSupply::SaleEnded {
+    } else if !entry.has_admission_slot() || supply == StockSupply::SaleEnded {
         shard.end_entry(slot, EntryStatus::Expired);
     } else if supply != StockSupply::Available {
         shard.release_admission_slot(slot);
-        shard.change_entry(slot, |place| {
-            (place.status, place.deadline) = (EntryStatus::Waiting, UnixMillis::NEVER)
+        shard.change_entry(slot, |waiting_entry| {
+            (waiting_entry.status, waiting_entry.deadline) = (EntryStatus::Waiting, UnixMillis::NEVER)
         });
     } else {
         shard
             .waiting_lists
-            .change_queue(place.list, |queue| queue.no_show_total = queue.no_show_total.saturating_add(1));
+            .change_queue(entry.list, |queue| queue.no_show_total = queue.no_show_total.saturating_add(1));
         shard.end_entry(slot, EntryStatus::Expired);
     }
 }
@@ -283,8 +285,9 @@ pub(super) fn mark_entry_done(
     buyer: &BuyerId,
     statuses: &[EntryStatus],
 ) {
-    let place = shard.queue_of(product).and_then(|(id, _)| shard.find_entry(id, buyer));
-    if let Some(slot) = place.filter(|&slot| statuses.contains(&shard.waiting_lists.entry(slot).status)) {
+    let entry_slot = shard.queue_of(product).and_then(|(id, _)| shard.find_entry(id, buyer));
+    if let Some(slot) = entry_slot.filter(|&slot| statuses.contains(&shard.waiting_lists.entry(slot).status))
+    {
         shard.end_entry(slot, EntryStatus::Done);
     }
 }

@@ -106,7 +106,7 @@ impl Shard {
             settings: queue.settings.clone(),
             state: self.queue_state(list, queue),
             waiting_count: self.waiting_lists.index(list.id).waiting.len(),
-            active_count: queue.admission_slots.active,
+            active_count: queue.admission_slots.active_count,
             admitted_total: queue.admitted_total,
             no_show_total: queue.no_show_total,
             mean_slot_duration: queue

@@ -7,7 +7,7 @@
 use super::commands::{EntryPosition, JoinPlan};
 use super::{IMMEDIATELY, conflict_refusal, queue};
 use crate::shard::Shard;
-use crate::shard::commands::{attempt, reserve};
+use crate::shard::commands::{reservation_checks, reserve};
 use crate::shard::context::ApplyContext;
 use crate::state::waiters::Waiter;
 use crate::state::waiting_list::{PriorityTier, WaitingList};
@@ -68,7 +68,7 @@ impl Shard {
         if self.sale_ended_at(product).is_some() {
             return Err(Refusal::SaleEnded);
         }
-        attempt::check_limits(self, product, self.find_buyer(buyer), quantity).map(|_| ())
+        reservation_checks::check_limits(self, product, self.find_buyer(buyer), quantity).map(|_| ())
     }
 
     fn find_buyer(&self, buyer: &BuyerId) -> Option<StorageSlot> {
@@ -90,10 +90,10 @@ pub(super) fn plan_join(
 ) -> Result<JoinPlan, Refusal> {
     let product = shard.find_product_to_join(product, quantity)?;
     let list = shard.waitlist_of(product);
-    let is_open = |&slot: &StorageSlot| {
+    let is_active = |&slot: &StorageSlot| {
         matches!(shard.waiting_lists.entry(slot).status, EntryStatus::Waiting | EntryStatus::Offered)
     };
-    if let Some(slot) = list.and_then(|list| shard.find_entry(list, buyer)).filter(is_open) {
+    if let Some(slot) = list.and_then(|list| shard.find_entry(list, buyer)).filter(is_active) {
         return shard.plan_repeated_join(slot, product, quantity);
     }
     if !shard.products.at(product).details.has_waitlist {
@@ -106,7 +106,7 @@ pub(super) fn plan_join(
         && shard.now >= shard.products.at(product).terms.opens_at
         && shard.unclaimed_units(product) >= u64::from(quantity);
     if can_reserve {
-        attempt::check_sale_open(shard, product)?;
+        reservation_checks::check_sale_open(shard, product)?;
         return Err(conflict_refusal(WaitingListConflict::UnitsAvailable));
     }
     Ok(JoinPlan::New { list, product, position })
@@ -173,8 +173,8 @@ pub(super) fn offer_to_cancel(shard: &Shard, entry: StorageSlot) -> Result<Optio
 }
 
 /// Returns the entry that gets the next offer.
-fn next_offer(shard: &Shard, list: &WaitingList) -> Option<Waiter> {
-    let can_offer = attempt::check_sale_open(shard, list.product).is_ok()
+fn next_waiter_to_offer(shard: &Shard, list: &WaitingList) -> Option<Waiter> {
+    let can_offer = reservation_checks::check_sale_open(shard, list.product).is_ok()
         && shard.undecided_draw_phase(list.product).is_none();
     let available = if can_offer { shard.products.at(list.product).stock.available } else { 0 };
     shard.waiting_lists.index(list.id).waiting.first_that_fits(available)
@@ -187,7 +187,7 @@ fn purge_time(shard: &Shard, list: &WaitingList) -> Option<UnixMillis> {
 
 pub(super) fn compute_schedule(shard: &Shard, list: &WaitingList) -> ListSchedule {
     ListSchedule {
-        step_at: next_offer(shard, list).map(|_| IMMEDIATELY),
+        step_at: next_waiter_to_offer(shard, list).map(|_| IMMEDIATELY),
         purge_at: purge_time(shard, list),
         needs_leader_command: false,
     }
@@ -196,7 +196,7 @@ pub(super) fn compute_schedule(shard: &Shard, list: &WaitingList) -> ListSchedul
 pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: WaitingListId) -> bool {
     let list = ctx.shard.waiting_lists.list(id);
     let product = list.product;
-    let Some(Waiter { slot, quantity, .. }) = next_offer(ctx.shard, list) else {
+    let Some(Waiter { slot, quantity, .. }) = next_waiter_to_offer(ctx.shard, list) else {
         let is_due = purge_time(ctx.shard, list).is_some_and(|time| time <= ctx.now());
         return is_due && ctx.shard.remove_any_entry(id);
     };

@@ -56,16 +56,16 @@ impl OpenAlarms {
 
     /// Adds one alarm if the order has an open dispute, and one if its refund failed after a restock.
     pub(super) fn add_order(&mut self, order: &Order, product: &ProductId) {
-        let Some(charge) = &order.provider_payment else { return };
+        let Some(payment) = &order.provider_payment else { return };
         let kinds = [
             (order.has_failed_refund_after_restock(), &mut self.refund_returned),
             (order.has_open_dispute(), &mut self.disputed.0),
         ];
         for (_, alarms) in kinds.into_iter().filter(|(is_open, _)| *is_open) {
-            let (product, intent) = (product.clone(), Some(charge.intent.clone()));
+            let (product, intent) = (product.clone(), Some(payment.intent.clone()));
             alarms.add(OpenAlarm {
                 reservation: order.reservation,
-                attempt: charge.attempt,
+                attempt: payment.attempt,
                 product,
                 intent,
             });
@@ -73,7 +73,7 @@ impl OpenAlarms {
     }
 
     pub(super) fn add_saga(&mut self, saga: &Saga, product: &ProductId) {
-        for (attempt, payment) in saga.enumerate() {
+        for (attempt, payment) in saga.numbered_attempts() {
             // `add_order` reports the other kinds of alarm, because an order is kept longer than its payment
             // saga.
             let AlarmCounts { unsettled, compensating, capture_failed, .. } = payment.alarms();

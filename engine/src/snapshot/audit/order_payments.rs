@@ -77,7 +77,7 @@ impl StateSnapshot {
         for (reservation, saga) in self.reservations_with_saga() {
             if is_selected(reservation.product) {
                 audit.alarms.add_saga(saga, &self.products.at(reservation.product).id);
-                for (attempt, payment) in saga.enumerate() {
+                for (attempt, payment) in saga.numbered_attempts() {
                     if self.lacks_order(reservation, attempt, payment) {
                         let order = self.order_of(reservation).map(|order| order.id);
                         add_mismatch(reservation.id, order, MismatchKind::MissingOrder);
@@ -89,10 +89,10 @@ impl StateSnapshot {
         for order in self.orders.iter().filter(|order| is_selected(order.product)) {
             audit.alarms.add_order(order, &self.products.at(order.product).id);
             let refunds = refunds.get(&order.id).copied().unwrap_or_default();
-            let charge_problems = order.provider_payment.iter().flat_map(|charge| {
-                provider_payment_mismatches(order, charge, sagas.get(&order.reservation).copied())
+            let payment_mismatches = order.provider_payment.iter().flat_map(|order_payment| {
+                provider_payment_mismatches(order, order_payment, sagas.get(&order.reservation).copied())
             });
-            for kind in charge_problems.chain(refund_mismatches(order, refunds)) {
+            for kind in payment_mismatches.chain(refund_mismatches(order, refunds)) {
                 add_mismatch(order.reservation, Some(order.id), kind);
             }
         }
@@ -102,12 +102,12 @@ impl StateSnapshot {
     /// Returns whether `payment` is authorized or captured, but the reservation has no order that refers to
     /// it.
     fn lacks_order(&self, reservation: &Reservation, attempt: u8, payment: &PaymentAttempt) -> bool {
-        let charge = self.order_of(reservation).and_then(|order| order.provider_payment.as_ref());
-        let is_same_payment = |charge: &ProviderPayment| {
-            charge.attempt == attempt && payment.intent.as_ref() == Some(&charge.intent)
+        let order_payment = self.order_of(reservation).and_then(|order| order.provider_payment.as_ref());
+        let is_same_payment = |recorded: &ProviderPayment| {
+            recorded.attempt == attempt && payment.intent.as_ref() == Some(&recorded.intent)
         };
         matches!(payment.stage, PaymentStage::Authorized | PaymentStage::Captured)
-            && !charge.is_some_and(|charge| is_same_payment(charge))
+            && !order_payment.is_some_and(|candidate| is_same_payment(candidate))
     }
 
     fn order_of(&self, reservation: &Reservation) -> Option<&Order> {
@@ -130,13 +130,13 @@ impl StateSnapshot {
 
 fn provider_payment_mismatches(
     order: &Order,
-    charge: &ProviderPayment,
+    order_payment: &ProviderPayment,
     saga: Option<&Saga>,
 ) -> impl Iterator<Item = MismatchKind> {
-    let (is_cancelled, capture) = (order.status == OrderStatus::Cancelled, charge.capture);
+    let (is_cancelled, capture) = (order.status == OrderStatus::Cancelled, order_payment.capture);
     let is_captured = capture == CaptureStatus::Captured;
     let checks = [
-        (!capture_matches_saga(charge, saga), MismatchKind::CaptureStatus),
+        (!capture_matches_saga(order_payment, saga), MismatchKind::CaptureStatus),
         (is_cancelled && is_captured && order.refundable_amount() > 0, MismatchKind::CancelledButCaptured),
         (!is_cancelled && capture == CaptureStatus::Failed, MismatchKind::ActiveButCaptureFailed),
         (!is_captured && order.refunded_amount > 0, MismatchKind::RefundedBeforeCapture),
@@ -146,10 +146,10 @@ fn provider_payment_mismatches(
 
 /// Returns whether the capture status in an order's payment record matches the saga's payment attempt.
 /// Finished sagas are purged, so a missing saga is valid unless the capture is pending.
-fn capture_matches_saga(charge: &ProviderPayment, saga: Option<&Saga>) -> bool {
-    let Some(saga) = saga else { return charge.capture != CaptureStatus::Pending };
-    let stage = saga.get(charge.attempt).map(|payment| &payment.stage);
-    match charge.capture {
+fn capture_matches_saga(order_payment: &ProviderPayment, saga: Option<&Saga>) -> bool {
+    let Some(saga) = saga else { return order_payment.capture != CaptureStatus::Pending };
+    let stage = saga.attempt(order_payment.attempt).map(|payment| &payment.stage);
+    match order_payment.capture {
         CaptureStatus::Pending => matches!(stage, Some(PaymentStage::Authorized)),
         CaptureStatus::Captured => matches!(stage, Some(PaymentStage::Captured)),
         CaptureStatus::Failed => {
@@ -160,7 +160,8 @@ fn capture_matches_saga(charge: &ProviderPayment, saga: Option<&Saga>) -> bool {
 }
 
 fn refund_mismatches(order: &Order, recounted: RefundSums) -> impl Iterator<Item = MismatchKind> {
-    let pending = order.provider_payment.as_ref().map_or(0, |charge| charge.pending_refund_amount);
+    let pending =
+        order.provider_payment.as_ref().map_or(0, |order_payment| order_payment.pending_refund_amount);
     let recorded = RefundSums { succeeded: order.refunded_amount, pending };
     let is_settled = matches!(order.capture_status(), CaptureStatus::Captured | CaptureStatus::External);
     let has_invalid_return = order.returned_units > if is_settled { order.quantity } else { 0 };
@@ -181,6 +182,6 @@ fn refund_mismatches(order: &Order, recounted: RefundSums) -> impl Iterator<Item
 fn is_over_refunded(order: &Order, pending: u64) -> bool {
     match order.changes_at_provider() {
         None => order.refunded_amount.saturating_add(pending) > order.paid_amount(),
-        Some(_) => order.refunded_amount > order.paid_amount() && order.pending_sync().is_none(),
+        Some(_) => order.refunded_amount > order.paid_amount() && order.pending_sync_request().is_none(),
     }
 }

@@ -64,14 +64,14 @@ impl PaymentStats {
         }
     }
 
-    fn count_order(&mut self, order: &Order, charge: &ProviderPayment) {
-        match charge.capture {
+    fn count_order(&mut self, order: &Order, payment: &ProviderPayment) {
+        match payment.capture {
             CaptureStatus::Pending => self.pending_captures += 1,
             CaptureStatus::Captured => self.captured_orders += 1,
             CaptureStatus::Failed => self.failed_captures += 1,
             CaptureStatus::External => {}
         }
-        PaymentTotals::of_order(order, charge).add_to(&mut self.totals);
+        PaymentTotals::of_order(order, payment).add_to(&mut self.totals);
     }
 
     fn count_refund(&mut self, provider_refund: &ProviderRefund) {
@@ -94,9 +94,9 @@ impl StateSnapshot {
             payments.alarms = payments.alarms.saturating_add(saga.alarms());
         }
         for order in self.orders.iter() {
-            if let Some(charge) = &order.provider_payment {
+            if let Some(provider_payment) = &order.provider_payment {
                 let payments = &mut by_product[order.product as usize];
-                payments.count_order(order, charge);
+                payments.count_order(order, provider_payment);
                 payments.alarms.refund_returned += u64::from(order.has_failed_refund_after_restock());
                 payments.alarms.disputed.0 += u64::from(order.has_open_dispute());
             }
@@ -125,15 +125,15 @@ pub struct PaymentTotals {
 }
 
 impl PaymentTotals {
-    fn of_order(order: &Order, charge: &ProviderPayment) -> PaymentTotals {
+    fn of_order(order: &Order, payment: &ProviderPayment) -> PaymentTotals {
         let amount_if =
-            |status: CaptureStatus| if charge.capture == status { order.paid_amount() } else { 0 };
+            |status: CaptureStatus| if payment.capture == status { order.paid_amount() } else { 0 };
         PaymentTotals {
             currency: order.currency,
             pending: amount_if(CaptureStatus::Pending),
             captured: amount_if(CaptureStatus::Captured),
             refunded: order.refunded_amount,
-            refunding: charge.pending_refund_amount,
+            refunding: payment.pending_refund_amount,
         }
     }
 

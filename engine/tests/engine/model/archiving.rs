@@ -111,7 +111,7 @@ impl ArchivingDriver {
         self.stats.extend(shard.take_changed_stats());
         check_eq("recomputed and incremental hash", &shard.recompute_state_hash(), &shard.state_hash())?;
         self.compare_archive(model, shard)?;
-        compare_plan(model, shard)?;
+        compare_archivable_orders(model, shard)?;
         compare_buyers(model, shard)?;
         let in_memory = model.orders.keys().map(|&id| model.order_view(id));
         let orders: Vec<_> =
@@ -149,7 +149,7 @@ fn plan_archive_files(shard: &Shard) -> Vec<Vec<ArchivedOrder>> {
     shard.snapshot().into_archive_files(shard.now()).collect()
 }
 
-fn compare_plan(model: &ModelShard, shard: &Shard) -> CheckResult {
+fn compare_archivable_orders(model: &ModelShard, shard: &Shard) -> CheckResult {
     let planned = plan_archive_files(shard).concat();
     let is_due = |&id: &_| {
         model.is_state_machine_v2

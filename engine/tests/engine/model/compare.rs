@@ -14,7 +14,7 @@ use super::replicas::{CheckResult, check_eq};
 use crate::fixtures::with_payment_amount;
 
 /// The maximum number of the buyer's live reservations that a `LimitReached` refusal lists.
-const LISTED_HOLDS_MAX: usize = 20;
+const LISTED_RESERVATIONS_MAX: usize = 20;
 
 /// The views (query results) of all records after the previous test step, used to detect what changed.
 #[derive(Default)]
@@ -56,10 +56,10 @@ impl PreviousViews {
         check_eq("product ids", &model.products.keys().collect(), &views.keys().collect::<Vec<_>>())?;
         for (id, view) in &views {
             let expected = model.product_view(id);
-            check_eq("product", &expected, &without_version(view))?;
+            check_eq("product", &expected, &without_stock_version(view))?;
             let Some(before) = self.products.get(id) else { continue };
             let is_newer = view.stock.version > before.stock.version;
-            let has_changed = without_version(before) != expected;
+            let has_changed = without_stock_version(before) != expected;
             if view.stock.version < before.stock.version || (has_changed && !is_newer) {
                 return Err(format!(
                     "the stock version of {id} did not increase: from {before:?} to {view:?}"
@@ -166,14 +166,14 @@ fn compare_provider_state(model: &ModelShard, shard: &Shard) -> CheckResult {
     syncs.sort_unstable();
     check_eq("pending syncs", &model.pending_syncs(), &syncs)?;
     let disputed = model.orders.values().filter(|order| order.newest_open_dispute().is_some());
-    let unrefunded = model.orders.keys().filter(|&&id| model.has_returned_refund(id));
+    let unrefunded = model.orders.keys().filter(|&&id| model.is_restocked_without_full_refund(id));
     let (expected, alarms) = ((disputed.count() as u64, unrefunded.count() as u64), shard.alarms());
     check_eq(
         "alarms for disputes and returned refunds",
         &expected,
         &(*alarms.disputed, alarms.refund_returned),
     )?;
-    check_eq("register", &model.node_register, shard.cas_value())?;
+    check_eq("register", &model.cas_value, shard.cas_register())?;
     model.provider_cursors.iter().try_for_each(|(account, &cursor)| {
         check_eq("provider cursor", &Some(cursor), &shard.provider_cursor(account))
     })
@@ -183,13 +183,13 @@ fn compare_provider_state(model: &ModelShard, shard: &Shard) -> CheckResult {
 /// which live reservations a `LimitReached` refusal lists in which order.
 pub(crate) fn normalize_outcome(actual: &Outcome, expected: &Outcome) -> Outcome {
     match actual {
-        Outcome::Done(actual) => Outcome::Done(normalize_done(actual)),
-        Outcome::Replayed(actual) => Outcome::Replayed(normalize_done(actual)),
+        Outcome::Done(actual) => Outcome::Done(normalize_success(actual)),
+        Outcome::Replayed(actual) => Outcome::Replayed(normalize_success(actual)),
         Outcome::Refused(Refusal::LimitReached { limit, is_group_limit, live_reservations }) => {
             let mut live_reservations = live_reservations.clone();
             live_reservations.sort_unstable();
             if let Outcome::Refused(Refusal::LimitReached { live_reservations: expected_live, .. }) = expected
-                && live_reservations.len() == LISTED_HOLDS_MAX
+                && live_reservations.len() == LISTED_RESERVATIONS_MAX
                 && live_reservations.iter().all(|id| expected_live.contains(id))
             {
                 live_reservations.clone_from(expected_live);
@@ -214,17 +214,17 @@ pub(crate) fn normalize_response(mut response: ShardResponse) -> ShardResponse {
     with_payment_amount(response)
 }
 
-fn normalize_done(done: &CommandSuccess) -> CommandSuccess {
-    let mut done = done.clone();
-    match &mut done {
+fn normalize_success(success: &CommandSuccess) -> CommandSuccess {
+    let mut normalized = success.clone();
+    match &mut normalized {
         CommandSuccess::Product { product, .. } => product.stock.version = 0,
         CommandSuccess::Adjusted(adjustment) => adjustment.stock.version = 0,
         _ => {}
     }
-    done
+    normalized
 }
 
-fn without_version(product: &ProductView) -> ProductView {
+fn without_stock_version(product: &ProductView) -> ProductView {
     let mut product = product.clone();
     product.stock.version = 0;
     product

@@ -49,8 +49,8 @@ impl Coverage {
             self.record_hit(label);
         }
         self.record_hit(match outcome {
-            Outcome::Done(done) => format!("{command} done {}", done_label(done)),
-            Outcome::Replayed(done) => format!("{command} replayed {}", done_label(done)),
+            Outcome::Done(done) => format!("{command} done {}", success_label(done)),
+            Outcome::Replayed(done) => format!("{command} replayed {}", success_label(done)),
             Outcome::Refused(refusal) => format!("{command} refused {}", refusal_label(refusal)),
         });
     }
@@ -87,12 +87,12 @@ fn command_label(command: &Command) -> String {
     }
 }
 
-fn done_label(done: &CommandSuccess) -> String {
-    match done {
+fn success_label(success: &CommandSuccess) -> String {
+    match success {
         CommandSuccess::Product { created: true, .. } => "Created".into(),
         CommandSuccess::PaymentStarted { attempt, .. } => format!("PaymentStarted {attempt}"),
         CommandSuccess::Entry(entry) => variant_name(&entry.status),
-        _ => variant_name(done),
+        _ => variant_name(success),
     }
 }
 

@@ -8,9 +8,9 @@ pub(crate) const SHARD: ShardId = ShardId(0);
 
 /// The three `shoe` products at the start form one product group, and `slot` is free. `shoe.44` and `card`
 /// are paid through the payment provider. `shoe.45` exists only if a random test step creates it.
-const PRODUCTS: [&str; 6] = ["shoe.42", "shoe.43", "shoe.44", "slot", "card", "shoe.45"];
+const PRODUCT_IDS: [&str; 6] = ["shoe.42", "shoe.43", "shoe.44", "slot", "card", "shoe.45"];
 /// Only tests with queues, waitlists or lottery draws use the last two buyers.
-const BUYERS: [&str; BUYER_COUNT as usize] = ["alice", "bob", "carol", "dora", "erin", "frank"];
+const BUYER_IDS: [&str; BUYER_COUNT as usize] = ["alice", "bob", "carol", "dora", "erin", "frank"];
 pub(crate) const BUYER_COUNT: u8 = 6;
 
 /// The first number from which random test steps build ids. Test setup uses lower numbers.
@@ -23,14 +23,14 @@ pub(crate) const INITIAL_PRODUCTS: [u8; 5] = [0, 1, 2, 3, 4];
 pub(crate) const LARGE_GROUP_PRODUCTS: std::ops::Range<u8> = 6..18;
 
 pub(crate) fn product_id(number: u8) -> ProductId {
-    match PRODUCTS.get(usize::from(number)) {
+    match PRODUCT_IDS.get(usize::from(number)) {
         Some(name) => parse_valid(name),
         None => parse_valid(&format!("shoe.{}", 40 + number)),
     }
 }
 
 pub(crate) fn buyer_id(number: u8) -> BuyerId {
-    parse_valid(BUYERS[usize::from(number) % BUYERS.len()])
+    parse_valid(BUYER_IDS[usize::from(number) % BUYER_IDS.len()])
 }
 
 pub(crate) fn other_buyer(buyer: &BuyerId) -> BuyerId {
@@ -45,7 +45,7 @@ pub(crate) fn metadata(key_count: u8) -> Metadata {
 /// Returns the product details with this number. Numbers 3 and higher enable the waitlist. `offer_duration`
 /// is the time that a waitlisted buyer gets to pay. With number 5 it is too long for most products, and with
 /// number 6 it is too short.
-pub(crate) fn details(number: u8) -> ProductDetails {
+pub(crate) fn product_details(number: u8) -> ProductDetails {
     ProductDetails {
         sku: (number > 0).then(|| parse_valid(&format!("SKU {number}"))),
         metadata: metadata(number),

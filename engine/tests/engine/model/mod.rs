@@ -22,17 +22,17 @@
 mod archiving;
 mod compare;
 mod coverage;
-mod edits;
 mod fixtures;
-mod generate;
+mod payment_syncs;
 mod provider;
 mod reference;
 mod replicas;
 mod required_coverage;
-mod resolve;
+mod reservation_edits;
 mod runner;
+mod step_generators;
+mod step_resolution;
 mod steps;
-mod syncs;
 mod trace;
 mod waiting_list_compare;
 mod waiting_list_steps;
@@ -55,7 +55,7 @@ use crate::fixtures::env_number;
 /// The number of command sequences that the main test runs in a full run and in a default run.
 const FULL_CASES: u64 = 4_600;
 const SHORT_CASES: u64 = 200;
-const STEPS_PER_CASE: usize = 200;
+const AVERAGE_STEPS_PER_CASE: usize = 200;
 /// The minimum number of random commands in a full run.
 const COMMANDS_MIN: u64 = 200_000;
 /// The number of sequences that archive orders and erase buyers, in a full run and in a default run.
@@ -157,16 +157,16 @@ fn sale_cases() -> impl Strategy<Value = TestCase> {
         5 => Just(Setup::NearKeyLimit),
         5 => Just(Setup::LargeGroup),
     ];
-    let moves = prop_oneof![
-        generate::steps(STEPS_PER_CASE, TimePace::Fast),
-        generate::steps(STEPS_PER_CASE, TimePace::Slow)
+    let step_sequences = prop_oneof![
+        step_generators::steps(AVERAGE_STEPS_PER_CASE, TimePace::Fast),
+        step_generators::steps(AVERAGE_STEPS_PER_CASE, TimePace::Slow)
     ];
-    (setup, moves).prop_map(|(setup, steps)| TestCase { setup, steps })
+    (setup, step_sequences).prop_map(|(setup, steps)| TestCase { setup, steps })
 }
 
 fn archive_cases() -> impl Strategy<Value = TestCase> {
     let setup = prop_oneof![1 => Just(Setup::Sale), 7 => Just(Setup::StateMachineV2)];
-    (setup, generate::archiving_steps()).prop_map(|(setup, steps)| TestCase { setup, steps })
+    (setup, step_generators::archiving_steps()).prop_map(|(setup, steps)| TestCase { setup, steps })
 }
 
 fn waiting_list_cases() -> impl Strategy<Value = TestCase> {

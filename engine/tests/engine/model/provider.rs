@@ -24,17 +24,17 @@ pub(crate) fn build_task_report(
         |payment: &PaymentAttempt| !matches!(payment.stage, PaymentStage::Closed | PaymentStage::Captured);
     let has_open_attempt = |record: &Reservation| record.attempts.iter().any(is_open);
     let reservation = pick_reservation(pick, model, has_open_attempt, |record| !record.attempts.is_empty());
-    let last = model.reservations.get(&reservation).map_or(1, |record| record.attempts.len());
-    let last = u8::try_from(last).expect("at most ten payment attempts");
+    let attempt_count = model.reservations.get(&reservation).map_or(1, |record| record.attempts.len());
+    let last_attempt = u8::try_from(attempt_count).expect("at most ten payment attempts");
     let attempt = match attempt {
-        None => last,
-        Some(7) => last + 1,
-        Some(nth) => 1 + nth % last,
+        None => last_attempt,
+        Some(7) => last_attempt + 1,
+        Some(nth) => 1 + nth % last_attempt,
     };
     let candidates = candidate_results(reservation, attempt);
     let record_and_payment = model.payment_attempt(reservation, attempt);
-    let is_overdue =
-        record_and_payment.is_some_and(|(record, payment)| model.now >= payment.pay_by(record.release_by()));
+    let is_overdue = record_and_payment
+        .is_some_and(|(record, payment)| model.now >= payment.authorization_deadline(record.release_by()));
     let payment = record_and_payment.map(|(_, payment)| payment);
     // For one reservation in three, simulate a buyer who is slow at 3-D Secure. Other commands then have time
     // to abandon the payment, or it times out.
@@ -163,13 +163,13 @@ pub(crate) fn provider_refund_id(refund: RefundId, is_second: bool) -> ProviderR
 pub(crate) fn build_provider_event(
     pick: TargetChoice,
     event: u8,
-    intent: Option<bool>,
+    is_intent_matching: Option<bool>,
     model: &ModelShard,
 ) -> Command {
     let has_attempts = |record: &Reservation| !record.attempts.is_empty();
     let reservation = pick_reservation(pick, model, has_attempts, has_attempts);
     let first_intent = model.payment_attempt(reservation, 1).and_then(|(_, payment)| payment.intent.clone());
-    let intent = intent
+    let intent = is_intent_matching
         .map(|is_matching| if is_matching { first_intent } else { None }.unwrap_or(parse_valid("pi-other")));
     let event = parse_valid(&format!("evt-{event}"));
     Command::ProviderEvent(ProviderEvent { event, reservation, intent, refund: None })
@@ -194,8 +194,8 @@ fn pick_refund(pick: TargetChoice, model: &ModelShard) -> (RefundId, Reservation
     let is_provider_refund = |id: &RefundId| matches!(order_payment(id), OrderPayment::Provider { .. });
     let wants_any = matches!(pick, TargetChoice::Any(nth) if nth % 8 == 0);
     // Skip refunds made in the provider's dashboard: no task report or webhook event carries their ids.
-    let own = model.refunds.keys().copied().filter(|id| !model.refunds[id].is_made_at_provider);
-    let refunds = own.filter(|id| wants_any || is_provider_refund(id)).collect::<Vec<_>>();
+    let own_refunds = model.refunds.keys().copied().filter(|id| !model.refunds[id].is_made_at_provider);
+    let refunds = own_refunds.filter(|id| wants_any || is_provider_refund(id)).collect::<Vec<_>>();
     let Some(id) = pick_from(&refunds, pick) else {
         return (refund_id(0), reservation_id(0), 1);
     };

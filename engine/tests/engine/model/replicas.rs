@@ -6,7 +6,7 @@ use engine::{Batch, IdempotencyFingerprint, Proposal, Shard, UnixMillis};
 
 use super::fixtures::SHARD;
 use super::reference::Request;
-use crate::fixtures::{ApplyOutput, SECRET, apply_batch, load_snapshot};
+use crate::fixtures::{ApplyOutput, SHARD_SECRET, apply_batch, load_snapshot};
 
 /// The result of a check, with a description of the mismatch on failure.
 pub(crate) type CheckResult = Result<(), String>;
@@ -52,8 +52,10 @@ impl Replicas {
             self.flush_pending_batch()?;
         }
         let proposals = requests.iter().map(to_proposal).collect::<Vec<_>>();
-        let applied =
-            apply(&mut self.unbatched, Batch { now, state_machine_version, proposals: proposals.clone() });
+        let applied = apply_and_drain_changes(
+            &mut self.unbatched,
+            Batch { now, state_machine_version, proposals: proposals.clone() },
+        );
         // A leader proposes a batch whenever a timer deadline is due. If a deadline were still due after the
         // batch, the leader would propose batches forever.
         if let Some(deadline) = self.unbatched.next_deadline().filter(|&deadline| deadline <= time) {
@@ -74,7 +76,7 @@ impl Replicas {
     pub(crate) fn flush_pending_batch(&mut self) -> CheckResult {
         let Some(batch) = self.pending_batch.take() else { return Ok(()) };
         let (applied, expected) =
-            (apply(&mut self.batched, batch), std::mem::take(&mut self.pending_results));
+            (apply_and_drain_changes(&mut self.batched, batch), std::mem::take(&mut self.pending_results));
         check_eq("outcomes of separate and combined batches", &expected.outcomes, &applied.outcomes)?;
         check_eq("events of separate and combined batches", &expected.events, &applied.events)?;
         let deadlines = (self.unbatched.next_deadline(), self.batched.next_deadline());
@@ -125,7 +127,7 @@ pub(crate) fn check_eq<T: PartialEq + std::fmt::Debug>(
     }
 }
 
-fn apply(shard: &mut Shard, batch: Batch) -> ApplyOutput {
+fn apply_and_drain_changes(shard: &mut Shard, batch: Batch) -> ApplyOutput {
     let applied = apply_batch(shard, &batch);
     // Drain the shard's lists of changed products and tasks. They are not replicated, and not checked here.
     let _ = (shard.take_changed_products(), shard.take_changed_tasks());
@@ -134,6 +136,6 @@ fn apply(shard: &mut Shard, batch: Batch) -> ApplyOutput {
 
 fn to_proposal(request: &Request) -> Proposal {
     let key_fingerprint =
-        request.key.as_ref().map(|scope| IdempotencyFingerprint::new(&SECRET, scope, &request.command));
+        request.key.as_ref().map(|scope| IdempotencyFingerprint::new(&SHARD_SECRET, scope, &request.command));
     Proposal { command: request.command.clone(), key_fingerprint, not_after: request.not_after }
 }

@@ -162,7 +162,7 @@ const OUTCOMES: &[(&str, &str)] = &[
 
 /// The rows and columns of the payment transition table in `engine/src/shard/saga/mod.rs`. Every result from
 /// the payment provider must occur in every payment stage.
-const STAGES: &str = "Queued, Started, Created, Processing, RequiresAction, Authorized, Captured, Cancelling, Declined, \
+const PAYMENT_STAGES: &str = "Queued, Started, Created, Processing, RequiresAction, Authorized, Captured, Cancelling, Declined, \
     Unsettled, Compensating, Closed";
 const PROVIDER_RESULTS: &str = "Started, Created, Rejected, ActionRequired, Processing, Authorized, Declined, Cancelled, Captured, \
      CaptureFailed, CompensationCreated, Compensated, CompensationFailed, Unchanged, StartedWithWindow, \
@@ -316,7 +316,7 @@ const WAITING_LIST_SITUATIONS: &[(&str, &str)] = &[
 impl Coverage {
     /// Returns the required situations that occurred too rarely.
     pub(crate) fn missed_situations(&self) -> Vec<String> {
-        let transitions = split_list(STAGES).flat_map(|stage| {
+        let transitions = split_list(PAYMENT_STAGES).flat_map(|stage| {
             split_list(PROVIDER_RESULTS).map(move |result| format!("{stage} and {result}"))
         });
         let edge_cases = EDGE_CASES.iter().map(|&label| label.to_owned());

@@ -11,9 +11,9 @@ use super::compare::{self, PreviousViews};
 use super::coverage::Coverage;
 use super::reference::{ModelShard, Request};
 use super::replicas::{CheckResult, Replicas, check_eq};
-use super::resolve::{ActionResolver, idempotency_scope, initial_terms};
+use super::step_resolution::{ActionResolver, idempotency_scope, initial_terms};
 use super::steps::{Action, DeadlineKind, TermsChange, TestStep, TimeChange};
-use super::waiting_list_compare::{self, UnloggedResponse};
+use super::waiting_list_compare::{self, AnswerWithoutLogEntry};
 use super::{fixtures, trace};
 use crate::fixtures::{
     ApplyOutput, INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, put_product, reserve_one_unit,
@@ -43,7 +43,7 @@ pub(crate) enum Setup {
 }
 
 /// The number of idempotency keys that `Setup::NearKeyLimit` uses: two below the per-buyer limit.
-const SETUP_KEY_COUNT: u64 = 998;
+const NEAR_LIMIT_KEY_COUNT: u64 = 998;
 
 pub(crate) struct LockstepRunner<'a> {
     model: ModelShard,
@@ -102,7 +102,7 @@ impl<'a> LockstepRunner<'a> {
             self.send(setup_request(put_product(&product, terms), 1), false)?;
         }
         match setup {
-            Setup::NearKeyLimit => self.use_up_keys(),
+            Setup::NearKeyLimit => self.use_up_idempotency_keys(),
             Setup::LargeGroup => self.reserve_large_group(),
             Setup::StateMachineV2 => {
                 self.send(setup_request(UPGRADE_STATE_MACHINE_TO_V2, 1), false)?;
@@ -140,11 +140,11 @@ impl<'a> LockstepRunner<'a> {
 
     /// Uses up nearly all of one buyer's idempotency keys by cancelling the same reservation repeatedly, each
     /// time with a new key.
-    fn use_up_keys(&mut self) -> CheckResult {
+    fn use_up_idempotency_keys(&mut self) -> CheckResult {
         let reserve = reserve_one_unit(1, &fixtures::product_id(0), "alice");
         let reservation = reserve.reservation;
         self.send(setup_request(Command::Reserve(reserve), 1), false)?;
-        let cancels = (0..SETUP_KEY_COUNT).map(|key| {
+        let cancels = (0..NEAR_LIMIT_KEY_COUNT).map(|key| {
             let cancel = setup_request(Command::Cancel(Cancel { reservation, buyer: None }), 1);
             let (principal, route) = ("alice".to_owned(), "DELETE /v1/reservations".to_owned());
             Request { key: Some(IdempotencyScope { principal, route, key: key.to_string() }), ..cancel }
@@ -153,13 +153,13 @@ impl<'a> LockstepRunner<'a> {
         let applied = self.replicas.apply(&cancels)?;
         self.resolver.sent_requests.extend(cancels.iter().cloned());
         for (request, outcome) in cancels.iter().zip(&applied.outcomes) {
-            check_eq("outcome", &self.model.send(request).0, outcome)?;
+            check_eq("outcome", &self.model.apply_request(request).0, outcome)?;
         }
         self.previous_views.compare(&self.model, &self.replicas.unbatched, &applied.events)
     }
 
     fn run_step(&mut self, step: &TestStep) -> CheckResult {
-        let now = self.time_after(step.wait);
+        let now = self.time_after(step.time_change);
         self.advance_time(now)?;
         let request = self.build_request(step, now);
         self.send(request, step.reloads_replica)?;
@@ -211,12 +211,14 @@ impl<'a> LockstepRunner<'a> {
             DeadlineKind::Timeout => {
                 Box::new(model.reservations.values().filter_map(|record| record.deadline()))
             }
-            DeadlineKind::PayBy => Box::new(model.reservations.values().filter_map(|record| {
-                let last = record.attempts.last().filter(|last| {
-                    last.stage.can_be_authorized() && last.authorization_window_ms.is_some()
-                })?;
-                Some(last.pay_by(record.release_by()))
-            })),
+            DeadlineKind::AuthorizationDeadline => {
+                Box::new(model.reservations.values().filter_map(|record| {
+                    let last = record.attempts.last().filter(|last| {
+                        last.stage.can_be_authorized() && last.authorization_window_ms.is_some()
+                    })?;
+                    Some(last.authorization_deadline(record.release_by()))
+                }))
+            }
             DeadlineKind::SaleWindow => Box::new(model.sale_window_times()),
             DeadlineKind::WaitingList => {
                 let rounds = model.waiting_lists.draws.iter().map(|draw| draw.settings.beacon.due_at);
@@ -239,8 +241,8 @@ impl<'a> LockstepRunner<'a> {
             return request;
         }
         let command = match (&step.action, &mut self.archiving) {
-            (Action::Archiving(action), Some(history)) => {
-                history.build_command(*action, &mut self.model, &self.replicas.unbatched)
+            (Action::Archiving(action), Some(driver)) => {
+                driver.build_command(*action, &mut self.model, &self.replicas.unbatched)
             }
             _ => None,
         };
@@ -260,28 +262,28 @@ impl<'a> LockstepRunner<'a> {
     }
 
     /// Sends a request to the model and the engine, and compares all observable state.
-    fn send(&mut self, request: Request, reloads: bool) -> CheckResult {
+    fn send(&mut self, request: Request, reloads_replica: bool) -> CheckResult {
         self.resolver.sent_requests.push(request.clone());
         self.model.advance_time(request.now);
         self.coverage.borrow_mut().record_before(&self.model, &request);
-        let unlogged_response = UnloggedResponse::for_request(&request, &self.replicas.unbatched);
+        let unlogged_response = AnswerWithoutLogEntry::for_request(&request, &self.replicas.unbatched);
         let applied = self.replicas.apply(std::slice::from_ref(&request))?;
         if let Some(trace) = &mut self.trace {
-            trace.push(trace::format_step(&request, &applied.outcomes[0], reloads));
+            trace.push(trace::format_step(&request, &applied.outcomes[0], reloads_replica));
         }
         self.coverage.borrow_mut().record_outcome(&request.command, &applied.outcomes[0]);
         self.compare(&request, &applied)?;
         unlogged_response
             .map_or(Ok(()), |answer| answer.compare(&applied.outcomes[0], &self.replicas.unbatched))?;
         self.coverage.borrow_mut().record_edge_cases(std::mem::take(&mut self.model.edge_cases));
-        self.replicas.check_snapshot_round_trip(reloads)?;
+        self.replicas.check_snapshot_round_trip(reloads_replica)?;
         let shard = &mut self.replicas.unbatched;
-        self.archiving.as_mut().map_or(Ok(()), |history| history.compare(&self.model, shard, reloads))
+        self.archiving.as_mut().map_or(Ok(()), |driver| driver.compare(&self.model, shard, reloads_replica))
     }
 
     fn compare(&mut self, request: &Request, applied: &ApplyOutput) -> CheckResult {
         self.model.engine_events = applied.events.iter().map(|event| event.payload.clone()).collect();
-        let (expected, response) = self.model.send(request);
+        let (expected, response) = self.model.apply_request(request);
         let actual = &applied.outcomes[0];
         check_eq("outcome", &expected, &compare::normalize_outcome(actual, &expected))?;
         if let (Some(expected), Outcome::Done(done) | Outcome::Replayed(done)) = (&response, actual) {

@@ -6,16 +6,16 @@ use engine::command::{StatusChange, StockChange};
 use engine::{OrderId, ReservationId};
 
 use super::archiving::ArchivingAction;
-use super::edits::EditSpec;
+use super::payment_syncs::SyncSpec;
 use super::reference::{ModelShard, Order, Reservation};
-use super::syncs::SyncSpec;
+use super::reservation_edits::EditSpec;
 use super::waiting_list_steps::WaitingListAction;
 use crate::fixtures::{order_id, reservation_id};
 
 /// An optional change of time, followed by one command.
 #[derive(Clone, Debug)]
 pub(crate) struct TestStep {
-    pub(crate) wait: TimeChange,
+    pub(crate) time_change: TimeChange,
     pub(crate) action: Action,
     pub(crate) key: Option<KeyChoice>,
     /// The command's deadline in milliseconds, relative to the batch time.
@@ -43,7 +43,7 @@ pub(crate) enum DeadlineKind {
     /// A hold or payment times out.
     Timeout,
     /// The authorization deadline of a payment.
-    PayBy,
+    AuthorizationDeadline,
     /// A sale opens or closes.
     SaleWindow,
     /// An idempotency record expires.
@@ -168,12 +168,12 @@ pub(crate) enum TermsChange {
     Stock(u64),
     Limit(u32),
     GroupLimit(Option<u32>),
-    Hold(u64),
+    HoldDuration(u64),
     /// Milliseconds from now.
     Opens(i64),
     Closes(Option<i64>),
     /// The payment mode: 0 is payment outside flashsale, 1 is no payment, 2 is the payment provider.
-    Mode(u8),
+    PaymentMode(u8),
     Lanes(u16),
 }
 

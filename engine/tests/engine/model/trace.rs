@@ -12,7 +12,7 @@ use super::reference::Request;
 use crate::fixtures::START_TIME;
 
 /// Formats one request and its outcome.
-pub(crate) fn format_step(request: &Request, outcome: &Outcome, reloads: bool) -> String {
+pub(crate) fn format_step(request: &Request, outcome: &Outcome, reloads_from_snapshot: bool) -> String {
     let mut line = format!("{} {}", format_time(request.now), format_command(&request.command));
     if let Some(key) = &request.key {
         line.push_str(&format!(", {} of {} at {}", key.key, key.principal, key.route));
@@ -31,7 +31,10 @@ pub(crate) fn format_step(request: &Request, outcome: &Outcome, reloads: bool) -
         }
         Outcome::Refused(refusal) => format!("refused: {refusal:?}"),
     };
-    format!("{line}\n    {result}{}", if reloads { "\n    reloaded from its snapshot" } else { "" })
+    format!(
+        "{line}\n    {result}{}",
+        if reloads_from_snapshot { "\n    reloaded from its snapshot" } else { "" }
+    )
 }
 
 /// Formats a step that only advances the time, by applying a batch without commands.
@@ -39,8 +42,8 @@ pub(crate) fn format_empty_batch(now: UnixMillis) -> String {
     format!("{} empty batch", format_time(now))
 }
 
-fn format_success(done: &CommandSuccess) -> String {
-    match done {
+fn format_success(success: &CommandSuccess) -> String {
+    match success {
         CommandSuccess::Internal => "no response".into(),
         CommandSuccess::Product { created, product } => {
             let state = if *created { "created" } else { "existing" };
@@ -107,7 +110,7 @@ fn format_time(at: UnixMillis) -> String {
 fn format_command(command: &Command) -> String {
     match command {
         Command::InitShard(_) => "init shard".into(),
-        Command::UpgradeStateMachine(rules) => format!("activate rules {}", rules.version),
+        Command::UpgradeStateMachine(upgrade) => format!("activate rules {}", upgrade.version),
         Command::PutProduct(put) => {
             let precondition =
                 put.if_revision.map_or(String::new(), |revision| format!(" if revision {revision}"));
@@ -127,8 +130,8 @@ fn format_command(command: &Command) -> String {
         Command::Checkout(checkout) => {
             format!("checkout {}{}", reservation_name(checkout.reservation), caller_suffix(&checkout.buyer))
         }
-        Command::AbandonCheckout(release) => {
-            format!("release {}{}", reservation_name(release.reservation), caller_suffix(&release.buyer))
+        Command::AbandonCheckout(abandon) => {
+            format!("release {}{}", reservation_name(abandon.reservation), caller_suffix(&abandon.buyer))
         }
         Command::Confirm(confirm) => {
             let (caller, paid) = (caller_suffix(&confirm.buyer), confirm.paid);

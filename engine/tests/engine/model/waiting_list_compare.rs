@@ -66,15 +66,15 @@ fn compare_entries(group: &GroupId, model: &ModelShard, shard: &Shard) -> CheckR
 
 /// A leader can answer some queue, waitlist and lottery commands without appending them to the log. This
 /// holds such an answer, and the shard's state hash before the command.
-pub(crate) struct UnloggedResponse(Result<ShardResponse, Refusal>, u64);
+pub(crate) struct AnswerWithoutLogEntry(Result<ShardResponse, Refusal>, u64);
 
-impl UnloggedResponse {
+impl AnswerWithoutLogEntry {
     /// Returns `None` unless the request is such a command. Also returns `None` if applying the request would
     /// advance the shard's clock.
-    pub(crate) fn for_request(request: &Request, shard: &Shard) -> Option<UnloggedResponse> {
+    pub(crate) fn for_request(request: &Request, shard: &Shard) -> Option<AnswerWithoutLogEntry> {
         let Command::WaitingList(command) = &request.command else { return None };
         let answer = shard.answer_without_log_entry(command).filter(|_| request.now <= shard.now())?;
-        Some(UnloggedResponse(answer, shard.state_hash()))
+        Some(AnswerWithoutLogEntry(answer, shard.state_hash()))
     }
 
     /// Checks that applying the command gave the same answer and changed nothing.

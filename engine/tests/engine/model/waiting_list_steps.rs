@@ -15,10 +15,10 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::archiving::{ArchivingAction, archiving_action};
-use super::edits::edit_spec;
 use super::fixtures::{self, BUYER_COUNT};
-use super::generate::{action, one_step, reserve_spec, target_choice, terms_change, wait};
 use super::reference::ModelShard;
+use super::reservation_edits::edit_spec;
+use super::step_generators::{action, reserve_spec, step_strategy, target_choice, terms_change, time_change};
 use super::steps::{
     Action, Caller, DeadlineKind, IdChoice, PaidAmount, ReserveSpec, TermsChange, TestStep, TimeChange,
     TimePace, nth_newest,
@@ -118,12 +118,17 @@ impl WaitingListAction {
                 ];
                 WaitingListCommand::Leave(fixtures::buyer_id(buyer), lists[usize::from(list)].clone())
             }
-            ActionKind::RunLeaderTask(random, size) => next_leader_command(random, size, model)
+            ActionKind::RunLeaderTask(random, max_entries) => next_leader_command(random, max_entries, model)
                 .unwrap_or_else(|| fallback_join(self.0, random, model)),
-            ActionKind::StaleLeaderCommand(step, is_wrong_list, start, entries) => {
+            ActionKind::StaleLeaderCommand(command_number, is_wrong_list, start, entries) => {
                 let current =
                     model.queue(&group).map(|queue| queue.id).or(model.draw(&group).map(|draw| draw.id));
-                leader_command(step, current.unwrap_or(0) ^ u32::from(is_wrong_list), 0, (start, entries))
+                leader_command(
+                    command_number,
+                    current.unwrap_or(0) ^ u32::from(is_wrong_list),
+                    0,
+                    (start, entries),
+                )
             }
         };
         Command::WaitingList(Box::new(command))
@@ -162,31 +167,31 @@ fn from_now(millis: i64, model: &ModelShard) -> UnixMillis {
     UnixMillis(model.now.0.saturating_add_signed(millis))
 }
 
-fn next_leader_command(random: u8, size: usize, model: &ModelShard) -> Option<WaitingListCommand> {
+fn next_leader_command(random: u8, max_entries: usize, model: &ModelShard) -> Option<WaitingListCommand> {
     let view = match model.waiting_list_tasks().pop()? {
         WaitingListTask::Shuffle { queue, .. } => {
             return Some(leader_command(0, queue, random, Default::default()));
         }
         WaitingListTask::Draw(view) => view,
     };
-    let step = match view.progress.phase {
+    let command_number = match view.progress.phase {
         DrawPhase::Closed => 1,
         DrawPhase::Committed => 2,
         _ => 3,
     };
-    let mut ranking = model.draw(&view.group)?.undecided_numbers();
+    let mut ranking = model.draw(&view.group)?.undecided_entry_numbers();
     ranking.sort_by_key(|number| number ^ u32::from(random));
-    ranking.truncate(size);
-    Some(leader_command(step, view.id, random, (view.progress.decided_count, ranking)))
+    ranking.truncate(max_entries);
+    Some(leader_command(command_number, view.id, random, (view.progress.decided_count, ranking)))
 }
 
 fn leader_command(
-    step: u8,
+    command_number: u8,
     id: WaitingListId,
     random: u8,
     (start, entries): (u32, Vec<u32>),
 ) -> WaitingListCommand {
-    match step {
+    match command_number {
         0 => WaitingListCommand::Shuffle { queue: id, seed: [random; 16] },
         1 => WaitingListCommand::CommitDraw { draw: id, commitment: [random; 32] },
         2 => WaitingListCommand::RevealDraw { draw: id, signature: [random; 48] },
@@ -250,13 +255,13 @@ pub(crate) fn waiting_list_steps() -> impl Strategy<Value = Vec<TestStep>> {
             1 => product.prop_map(Action::Archive),
         ];
         let days = select(vec![DAY_MS - 1, DAY_MS, 29 * DAY_MS, 30 * DAY_MS]).prop_map(TimeChange::Millis);
-        let long_wait = prop_oneof![7 => waiting_list_wait(), 1 => days];
+        let long_wait = prop_oneof![7 => waiting_list_time_change(), 1 => days];
         let phases = (
-            one_step(Just(TimeChange::None), first.prop_map(Action::WaitingList).boxed()),
-            prop::collection::vec(one_step(Just(TimeChange::None), arrival.boxed()), 0..8),
-            prop::collection::vec(one_step(waiting_list_wait(), sale), 1..250),
+            step_strategy(Just(TimeChange::None), first.prop_map(Action::WaitingList).boxed()),
+            prop::collection::vec(step_strategy(Just(TimeChange::None), arrival.boxed()), 0..8),
+            prop::collection::vec(step_strategy(waiting_list_time_change(), sale), 1..250),
             prop::collection::vec(
-                one_step(long_wait.boxed(), afterwards.boxed()),
+                step_strategy(long_wait.boxed(), afterwards.boxed()),
                 0..=usize::from(has_archiving) * 80,
             ),
         );
@@ -266,10 +271,10 @@ pub(crate) fn waiting_list_steps() -> impl Strategy<Value = Vec<TestStep>> {
     })
 }
 
-fn waiting_list_wait() -> BoxedStrategy<TimeChange> {
+fn waiting_list_time_change() -> BoxedStrategy<TimeChange> {
     let until = (select(vec![0, 0, 0, 1]), select(vec![0, 0, 0, -1, 1]))
         .prop_map(|(nth, offset_ms)| TimeChange::Until(DeadlineKind::WaitingList, nth, offset_ms));
-    prop_oneof![10 => Just(TimeChange::None), 8 => wait(TimePace::Fast), 1 => until].boxed()
+    prop_oneof![10 => Just(TimeChange::None), 8 => time_change(TimePace::Fast), 1 => until].boxed()
 }
 
 fn sale_action(product: BoxedStrategy<u8>, mode: SaleModeKind) -> BoxedStrategy<Action> {
@@ -299,10 +304,10 @@ fn sale_action(product: BoxedStrategy<u8>, mode: SaleModeKind) -> BoxedStrategy<
         1 => product.clone().prop_map(Action::Pause),
         4 => product.clone().prop_map(Action::Resume),
     ];
-    let access = (product, action_kind(mode))
+    let waiting_list_action = (product, action_kind(mode))
         .prop_map(|(product, kind)| Action::WaitingList(WaitingListAction(product, kind)));
     prop_oneof![
-        55 => access.boxed(),
+        55 => waiting_list_action.boxed(),
         12 => reserve.boxed(),
         9 => hold_action.boxed(),
         3 => (target_choice(), edit_spec()).prop_map(|(pick, spec)| Action::Edit(pick, Caller::Service, spec)).boxed(),
@@ -323,14 +328,14 @@ fn action_kind(mode: SaleModeKind) -> impl Strategy<Value = ActionKind> {
         1 => mode_spec(SaleModeKind::Queue),
         1 => mode_spec(SaleModeKind::Draw),
     ];
-    let presale =
+    let admit_args =
         (prop::collection::vec(buyer_or_erased(), 0..3), option::of(select(vec![0, 1, 5_000, 90_000])));
     let stale_command =
         (0..5_u8, prop::bool::weighted(0.15), 0..3_u32, prop::collection::vec(0..4_u32, 0..3));
     prop_oneof![
         5 + weight(SaleModeKind::Draw, 4) => (any_mode, prop::bool::weighted(0.25)).prop_map(|(spec, force)| ActionKind::SetMode(spec, force)).boxed(),
         weight(SaleModeKind::Queue, 7) => queue_patch().prop_map(ActionKind::ChangeQueue).boxed(),
-        weight(SaleModeKind::Queue, 4) => presale.prop_map(|(buyers, expires)| ActionKind::Admit(buyers, expires)).boxed(),
+        weight(SaleModeKind::Queue, 4) => admit_args.prop_map(|(buyers, expires)| ActionKind::Admit(buyers, expires)).boxed(),
         1 => Just(ActionKind::ClearWaitlist).boxed(),
         weight(SaleModeKind::Queue, 36) => buyer_or_erased().prop_map(ActionKind::JoinQueue).boxed(),
         14 + weight(SaleModeKind::Open, 20) => (buyer(), quantity()).prop_map(|(buyer, quantity)| ActionKind::JoinWaitlist(buyer, quantity)).boxed(),
@@ -338,11 +343,11 @@ fn action_kind(mode: SaleModeKind) -> impl Strategy<Value = ActionKind> {
         5 + weight(SaleModeKind::Queue, 5) => any::<u8>().prop_map(ActionKind::LeaveEntry).boxed(),
         2 => (buyer(), 0..3_u8).prop_map(|(buyer, list)| ActionKind::Leave(buyer, list)).boxed(),
         12 + weight(SaleModeKind::Draw, 12) => (any::<u8>(), 1..6_usize)
-            .prop_map(|(random, size)| ActionKind::RunLeaderTask(random, size))
+            .prop_map(|(random, max_entries)| ActionKind::RunLeaderTask(random, max_entries))
             .boxed(),
         2 + weight(SaleModeKind::Draw, 8) => stale_command
-            .prop_map(|(step, is_wrong_list, start, entries)| {
-                ActionKind::StaleLeaderCommand(step, is_wrong_list, start, entries)
+            .prop_map(|(command_number, is_wrong_list, start, entries)| {
+                ActionKind::StaleLeaderCommand(command_number, is_wrong_list, start, entries)
             })
             .boxed(),
     ]

@@ -22,76 +22,76 @@ use crate::fixtures::{
 #[derive(Clone, Debug)]
 pub(crate) struct TestBatch {
     pub(crate) now: UnixMillis,
-    pub(crate) requests: Vec<Request>,
+    pub(crate) requests: Vec<TestRequest>,
     /// Whether the test reloads one of its replicas from a snapshot before it applies this batch.
-    pub(crate) reload: bool,
+    pub(crate) should_reload: bool,
 }
 
 /// A command with its idempotency key and deadline.
 #[derive(Clone, Debug)]
-pub(crate) struct Request {
+pub(crate) struct TestRequest {
     pub(crate) command: Command,
-    pub(crate) key: Option<u8>,
+    pub(crate) idempotency_key: Option<u8>,
     pub(crate) not_after: UnixMillis,
 }
 
 /// Generates fewer than `max_len` batches. Time usually advances a little between batches. Sometimes it goes
 /// backwards, or jumps by a reservation's lifetime or by a day.
-pub(crate) fn batches(max_len: usize) -> impl Strategy<Value = Vec<TestBatch>> {
+pub(crate) fn batches_strategy(max_len: usize) -> impl Strategy<Value = Vec<TestBatch>> {
     let step = prop_oneof![
         4 => Just(0_i64),
         4 => 0..2_000_i64,
         2 => select(vec![9_999, 10_000, 10_001, 900_000, 910_000]),
         1 => select(vec![-5_000, 43_200_000, 86_400_000]),
     ];
-    let batch = (step, prop::collection::vec(request(), 0..6), prop::bool::weighted(0.1));
+    let batch = (step, prop::collection::vec(request_strategy(), 0..6), prop::bool::weighted(0.1));
     prop::collection::vec(batch, 1..max_len).prop_map(|batches| {
         let mut now = START_TIME.0;
         batches
             .into_iter()
-            .map(|(step, requests, reload)| {
+            .map(|(step, requests, should_reload)| {
                 now = now.saturating_add_signed(step);
-                let requests = requests.into_iter().map(|(command, key, timeout)| {
+                let requests = requests.into_iter().map(|(command, idempotency_key, timeout)| {
                     let not_after =
                         timeout.map_or(UnixMillis::NEVER, |timeout| UnixMillis(now + timeout - 1));
-                    Request { command, key, not_after }
+                    TestRequest { command, idempotency_key, not_after }
                 });
-                TestBatch { now: UnixMillis(now), requests: requests.collect(), reload }
+                TestBatch { now: UnixMillis(now), requests: requests.collect(), should_reload }
             })
             .collect()
     })
 }
 
-fn request() -> impl Strategy<Value = (Command, Option<u8>, Option<u64>)> {
-    (command(), option::of(0..6_u8), option::weighted(0.1, 0..3_u64))
+fn request_strategy() -> impl Strategy<Value = (Command, Option<u8>, Option<u64>)> {
+    (command_strategy(), option::of(0..6_u8), option::weighted(0.1, 0..3_u64))
 }
 
-fn command() -> impl Strategy<Value = Command> {
+fn command_strategy() -> impl Strategy<Value = Command> {
     prop_oneof![
-        20 => reserve().prop_map(Command::Reserve),
-        12 => (reserve(), payment_params()).prop_map(|(reserve, params)| Command::Purchase(Box::new(Purchase { reserve, params }))),
-        5 => pay(),
-        60 => report(),
-        3 => provider_event(),
-        4 => (reservation(), buyer()).prop_map(|(reservation, buyer)| Command::Cancel(Cancel { reservation, buyer })),
-        5 => (reservation(), buyer())
+        20 => reserve_strategy().prop_map(Command::Reserve),
+        12 => (reserve_strategy(), payment_params_strategy()).prop_map(|(reserve, params)| Command::Purchase(Box::new(Purchase { reserve, params }))),
+        5 => pay_strategy(),
+        60 => task_report_strategy(),
+        3 => provider_event_strategy(),
+        4 => (reservation_id_strategy(), optional_buyer_strategy()).prop_map(|(reservation, buyer)| Command::Cancel(Cancel { reservation, buyer })),
+        5 => (reservation_id_strategy(), optional_buyer_strategy())
             .prop_map(|(reservation, buyer)| Command::Checkout(Checkout { reservation, buyer })),
-        4 => (reservation(), buyer()).prop_map(|(reservation, buyer)| Command::AbandonCheckout(AbandonCheckout { reservation, buyer })),
-        8 => confirm(),
-        5 => refund(),
-        3 => adjust(),
-        5 => put(),
-        1 => product().prop_map(Command::PauseProduct),
-        2 => product().prop_map(Command::ResumeProduct),
+        4 => (reservation_id_strategy(), optional_buyer_strategy()).prop_map(|(reservation, buyer)| Command::AbandonCheckout(AbandonCheckout { reservation, buyer })),
+        8 => confirm_strategy(),
+        5 => refund_strategy(),
+        3 => adjust_stock_strategy(),
+        5 => put_product_strategy(),
+        1 => product_id_strategy().prop_map(Command::PauseProduct),
+        2 => product_id_strategy().prop_map(Command::ResumeProduct),
         1 => Just(Command::ArchiveProduct(parse_valid("shoe.44"))),
         6 => select(vec![0, 1, 2, 2, 2]).prop_map(|version| Command::UpgradeStateMachine(UpgradeStateMachine { version })),
-        14 => edit(),
-        2 => (reservation_from_small_range(), buyer())
+        14 => edit_reservation_strategy(),
+        2 => (small_reservation_id_strategy(), optional_buyer_strategy())
             .prop_map(|(reservation, buyer)| Command::AbandonPayment(AbandonPayment { reservation, buyer })),
-        8 => (0..20_u64, order(), 0..3_u32)
+        8 => (0..20_u64, order_id_strategy(), 0..3_u32)
             .prop_map(|(id, order, quantity)| Command::ReturnUnits(ReturnUnits { id: return_id(id), order, quantity })),
-        2 => order().prop_map(Command::SyncOrder),
-        2 => (reservation_from_small_range(), 0..4_u8).prop_map(|(reservation, event)| {
+        2 => order_id_strategy().prop_map(Command::SyncOrder),
+        2 => (small_reservation_id_strategy(), 0..4_u8).prop_map(|(reservation, event)| {
             let (event, intent) = (parse_valid(&format!("evt-{event}")), parse_valid("pi-0"));
             Command::PaymentChanged(Box::new(PaymentChanged { event, reservation, intent }))
         }),
@@ -99,15 +99,15 @@ fn command() -> impl Strategy<Value = Command> {
     ]
 }
 
-fn edit() -> impl Strategy<Value = Command> {
+fn edit_reservation_strategy() -> impl Strategy<Value = Command> {
     let charge =
         select(vec![(ChargeKind::Shipping, 100), (ChargeKind::Discount, -100), (ChargeKind::Tax, i64::MAX)])
             .prop_map(|(kind, amount)| ChargeLine { kind, amount });
     let charges = option::weighted(0.4, option::weighted(0.8, prop::collection::vec(charge, 0..3)));
     let expires_at =
         option::weighted(0.2, (0..2_000_000_u64).prop_map(|millis| UnixMillis(START_TIME.0 + millis)));
-    (reservation_from_small_range(), buyer(), option::of(0..6_u32), charges, expires_at).prop_map(
-        |(reservation, buyer, quantity, charges, expires_at)| {
+    (small_reservation_id_strategy(), optional_buyer_strategy(), option::of(0..6_u32), charges, expires_at)
+        .prop_map(|(reservation, buyer, quantity, charges, expires_at)| {
             let is_from_buyer = buyer.is_some();
             let edit = EditReservation {
                 reservation,
@@ -119,29 +119,27 @@ fn edit() -> impl Strategy<Value = Command> {
                 ..Default::default()
             };
             Command::EditReservation(Box::new(edit))
-        },
-    )
+        })
 }
 
-fn reserve() -> impl Strategy<Value = Reserve> {
+fn reserve_strategy() -> impl Strategy<Value = Reserve> {
     let quantity = prop_oneof![9 => 1..4_u32, 1 => select(vec![0, limits::QUANTITY_MAX, u32::MAX])];
     let reference = option::weighted(0.2, Just(parse_valid("cart-7")));
     let id = prop_oneof![0..12_u64, 0..60_u64];
-    (id, 0..60_u64, product(), 0..4_usize, quantity, reference, prop::bool::weighted(0.1)).prop_map(
-        |(reservation, order, product, buyer, quantity, reference, order_immediately)| Reserve {
+    (id, 0..60_u64, product_id_strategy(), 0..4_usize, quantity, reference, prop::bool::weighted(0.1))
+        .prop_map(|(reservation, order, product, buyer, quantity, reference, order_immediately)| Reserve {
             reservation: reservation_id(reservation),
             order: order_id(order),
             product,
-            buyer: buyers()[buyer].clone(),
+            buyer: buyer_ids()[buyer].clone(),
             quantity,
             metadata: Default::default(),
             reference,
             order_immediately,
-        },
-    )
+        })
 }
 
-fn payment_params() -> impl Strategy<Value = PaymentParams> {
+fn payment_params_strategy() -> impl Strategy<Value = PaymentParams> {
     (select(vec!["visa", "mastercard"]), option::weighted(0.15, select(vec![100, 200]))).prop_map(
         |(method, expected_amount)| {
             let mut params = crate::fixtures::payment_params("main", method);
@@ -151,15 +149,16 @@ fn payment_params() -> impl Strategy<Value = PaymentParams> {
     )
 }
 
-fn pay() -> impl Strategy<Value = Command> {
-    (reservation(), buyer(), order(), payment_params()).prop_map(|(reservation, buyer, order, params)| {
-        Command::Pay(Box::new(Pay { reservation, buyer, order, params }))
-    })
+fn pay_strategy() -> impl Strategy<Value = Command> {
+    (reservation_id_strategy(), optional_buyer_strategy(), order_id_strategy(), payment_params_strategy())
+        .prop_map(|(reservation, buyer, order, params)| {
+            Command::Pay(Box::new(Pay { reservation, buyer, order, params }))
+        })
 }
 
 /// Generates commands that report the result of a call to the payment provider, whether or not the result
 /// fits the payment's current stage. Most are successes for the first payment attempt.
-fn report() -> impl Strategy<Value = Command> {
+fn task_report_strategy() -> impl Strategy<Value = Command> {
     let code = || parse_valid("no");
     let provider_refund = || parse_valid("re-1");
     let refund = (0..20_u64).prop_map(refund_id);
@@ -189,35 +188,35 @@ fn report() -> impl Strategy<Value = Command> {
         1 => Just(ProviderResult::RequestFailed(code())),
         1 => Just(ProviderResult::TimedOut),
         2 => select(vec![0, 50, u64::MAX]).prop_map(ProviderResult::PartiallyCaptured),
-        3 => (order(), select(vec![0, 50, 100, u64::MAX])).prop_map(move |(order, amount)| {
+        3 => (order_id_strategy(), select(vec![0, 50, 100, u64::MAX])).prop_map(move |(order, amount)| {
             let status = RefundStatus::Succeeded;
             let refunds = vec![ObservedRefund { id: parse_valid("re-outside"), own_refund_id: None, amount, status, error: None }];
             ProviderResult::Synced(Box::new(ObservedPayment { order, captured_amount: 100, refunds, disputes: Vec::new() }))
         }),
     ];
     let attempt = prop_oneof![1 => Just(0), 12 => Just(1), 4 => Just(2), 1 => Just(3)];
-    (reservation_from_small_range(), attempt, 0..4_u64, result).prop_map(
+    (small_reservation_id_strategy(), attempt, 0..4_u64, result).prop_map(
         |(reservation, attempt, last_seen_event, result)| {
             Command::ReportTask(PaymentTaskReport { reservation, attempt, last_seen_event, result })
         },
     )
 }
 
-fn provider_event() -> impl Strategy<Value = Command> {
+fn provider_event_strategy() -> impl Strategy<Value = Command> {
     let intent = option::of((0..2_u8).prop_map(|n| parse_valid(&format!("pi-{n}"))));
     let refund = option::weighted(0.3, (0..20_u64).prop_map(refund_id));
-    (0..4_u8, reservation(), intent, refund).prop_map(|(event, reservation, intent, refund)| {
+    (0..4_u8, reservation_id_strategy(), intent, refund).prop_map(|(event, reservation, intent, refund)| {
         let event = parse_valid(&format!("evt-{event}"));
         Command::ProviderEvent(ProviderEvent { event, reservation, intent, refund })
     })
 }
 
-fn confirm() -> impl Strategy<Value = Command> {
+fn confirm_strategy() -> impl Strategy<Value = Command> {
     let amount =
         prop_oneof![8 => (1..4_u64).prop_map(|units| units * 100), 1 => Just(0), 1 => Just(u64::MAX)];
     let currency = prop_oneof![9 => Just("usd"), 1 => Just("eur")];
-    (reservation(), buyer(), order(), 0..3_u8, amount, currency).prop_map(
-        |(reservation, buyer, order, payment, amount, currency)| {
+    (reservation_id_strategy(), optional_buyer_strategy(), order_id_strategy(), 0..3_u8, amount, currency)
+        .prop_map(|(reservation, buyer, order, payment, amount, currency)| {
             Command::Confirm(Confirm {
                 reservation,
                 buyer,
@@ -225,34 +224,33 @@ fn confirm() -> impl Strategy<Value = Command> {
                 payment: parse_valid(&format!("pay-{payment}")),
                 paid: Money { amount, currency: parse_valid(currency) },
             })
-        },
-    )
+        })
 }
 
-fn refund() -> impl Strategy<Value = Command> {
+fn refund_strategy() -> impl Strategy<Value = Command> {
     let amount = option::of(select(vec![0, 1, 50, 100, 200, u64::MAX]));
-    (0..20_u64, order(), amount, any::<bool>()).prop_map(|(refund, order, amount, restock)| {
+    (0..20_u64, order_id_strategy(), amount, any::<bool>()).prop_map(|(refund, order, amount, restock)| {
         let id = refund_id(refund);
         Command::Refund(Refund { id, order, amount, restock })
     })
 }
 
-fn adjust() -> impl Strategy<Value = Command> {
+fn adjust_stock_strategy() -> impl Strategy<Value = Command> {
     let delta =
         prop_oneof![8 => -4..8_i64, 1 => select(vec![i64::MIN, i64::MAX, 1_000_000_000, -1_000_000_000])];
-    (product(), delta).prop_map(|(product, delta)| {
+    (product_id_strategy(), delta).prop_map(|(product, delta)| {
         let id = adjustment_id(1);
         let reason = parse_valid("counted");
         Command::AdjustStock(AdjustStock { id, product, delta, reason })
     })
 }
 
-fn put() -> impl Strategy<Value = Command> {
+fn put_product_strategy() -> impl Strategy<Value = Command> {
     let window = (option::weighted(0.2, 0..20_000_u64), option::weighted(0.2, 1..40_000_u64));
     let limits = (0..8_u32, option::weighted(0.5, 0..8_u32));
     let hold_variant_revision =
         (select(vec![0, 999, 10_000, 86_400_001]), 0..12_u8, option::weighted(0.1, 0..4_u64));
-    (product(), window, limits, hold_variant_revision).prop_map(
+    (product_id_strategy(), window, limits, hold_variant_revision).prop_map(
         |(product, (opens, closes), (limit, group_limit), (hold, variant, if_revision))| {
             let terms = SaleTerms {
                 max_per_buyer_in_group: group_limit,
@@ -281,7 +279,7 @@ fn put() -> impl Strategy<Value = Command> {
     )
 }
 
-fn product() -> impl Strategy<Value = ProductId> {
+fn product_id_strategy() -> impl Strategy<Value = ProductId> {
     select(
         ["shoe.42", "shoe.43", "shoe.44", "slot", "card", "card", "missing"]
             .map(parse_valid::<ProductId>)
@@ -289,23 +287,23 @@ fn product() -> impl Strategy<Value = ProductId> {
     )
 }
 
-fn reservation() -> impl Strategy<Value = ReservationId> {
+fn reservation_id_strategy() -> impl Strategy<Value = ReservationId> {
     prop_oneof![0..12_u64, 0..60_u64].prop_map(reservation_id)
 }
 
 /// Picks a reservation from a small range of ids, so that some payments run to completion.
-fn reservation_from_small_range() -> impl Strategy<Value = ReservationId> {
+fn small_reservation_id_strategy() -> impl Strategy<Value = ReservationId> {
     (0..12_u64).prop_map(reservation_id)
 }
 
-fn order() -> impl Strategy<Value = OrderId> {
+fn order_id_strategy() -> impl Strategy<Value = OrderId> {
     (0..60_u64).prop_map(order_id)
 }
 
-fn buyer() -> impl Strategy<Value = Option<BuyerId>> {
-    option::weighted(0.3, select(buyers()))
+fn optional_buyer_strategy() -> impl Strategy<Value = Option<BuyerId>> {
+    option::weighted(0.3, select(buyer_ids()))
 }
 
-fn buyers() -> Vec<BuyerId> {
+fn buyer_ids() -> Vec<BuyerId> {
     ["alice", "bob", "carol", "dora"].map(parse_valid::<BuyerId>).to_vec()
 }

@@ -50,11 +50,11 @@ impl ProviderLedger {
 
     /// Sets the open dispute's status to `status`. If no dispute is open, opens one, up to three in total.
     pub(crate) fn open_or_update_dispute(&mut self, status: &str) {
-        let (Some(amount), count) = (self.captured_amount, self.disputes.len()) else { return };
+        let (Some(amount), dispute_count) = (self.captured_amount, self.disputes.len()) else { return };
         match self.disputes.last_mut() {
             Some(open) if open.is_open() => open.status = parse_valid(status),
-            _ if count < 3 => self.disputes.push(Dispute {
-                id: parse_valid(&format!("dp-{count}")),
+            _ if dispute_count < 3 => self.disputes.push(Dispute {
+                id: parse_valid(&format!("dp-{dispute_count}")),
                 status: parse_valid("needs_response"),
                 reason: parse_valid("fraudulent"),
                 amount,

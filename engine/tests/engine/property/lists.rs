@@ -55,9 +55,9 @@ impl ListOracle {
         buyer: Option<BuyerId>,
     ) -> Result<(), TestCaseError> {
         use ReservationStatus::{Cancelled, Expired, Held, Paid, Paying};
-        let status = [None, Some(Held), Some(Paying), Some(Paid), Some(Expired), Some(Cancelled)];
+        let statuses = [None, Some(Held), Some(Paying), Some(Paid), Some(Expired), Some(Cancelled)];
         let filter =
-            ListFilter { product, buyer, status: status[self.check_count % 6], ..ListFilter::default() };
+            ListFilter { product, buyer, status: statuses[self.check_count % 6], ..ListFilter::default() };
         let mut expected: Vec<ReservationView> = Vec::new();
         for &id in &self.reservations {
             if let Ok(ShardResponse::Reservation(view)) = shard.query(&Query::Reservation(id, None)) {
@@ -88,9 +88,9 @@ impl ListOracle {
         buyer: Option<BuyerId>,
     ) -> Result<(), TestCaseError> {
         use OrderStatus::{Cancelled, Confirmed, PartiallyRefunded, Refunded};
-        let status = [None, Some(Confirmed), Some(PartiallyRefunded), Some(Refunded), Some(Cancelled)];
+        let statuses = [None, Some(Confirmed), Some(PartiallyRefunded), Some(Refunded), Some(Cancelled)];
         let filter =
-            ListFilter { product, buyer, status: status[self.check_count % 5], ..ListFilter::default() };
+            ListFilter { product, buyer, status: statuses[self.check_count % 5], ..ListFilter::default() };
         let mut expected: Vec<OrderView> = Vec::new();
         for &id in &self.orders {
             if let Ok(ShardResponse::Order(view)) = shard.query(&Query::Order(id, None)) {

@@ -14,7 +14,7 @@ mod saga_simulation;
 mod stats;
 mod stock;
 
-use batches::{TestBatch, batches};
+use batches::{TestBatch, batches_strategy};
 use engine::Outcome;
 use lists::ListOracle;
 use proptest::prelude::*;
@@ -22,10 +22,10 @@ use proptest::test_runner::FileFailurePersistence;
 use provider_side_changes::OrderSimulation;
 use replica::Replica;
 use responses::ResponseOracle;
-use saga_simulation::{SagaSimulation, actions};
+use saga_simulation::{SagaSimulation, actions_strategy};
 use stock::StockOracle;
 
-fn config() -> ProptestConfig {
+fn proptest_settings() -> ProptestConfig {
     let file = FileFailurePersistence::Direct("tests/engine/property/regressions.txt");
     ProptestConfig {
         cases: ProptestConfig::default().cases.max(400),
@@ -36,21 +36,21 @@ fn config() -> ProptestConfig {
 }
 
 proptest! {
-    #![proptest_config(config())]
+    #![proptest_config(proptest_settings())]
 
     /// Four replicas apply the same commands: in batches, one by one, with occasional snapshot reloads, and
     /// without collecting events. They must agree on outcomes, events and hashes. The stock must match a
     /// recount from the events, and the lists of reservations and orders must match the shard's state.
     #[test]
-    fn replicas_agree_and_stock_is_conserved(batches in batches(80)) {
+    fn replicas_agree_and_stock_is_conserved(batches in batches_strategy(80)) {
         let (mut batched, mut single, mut loaded) = (Replica::new(), Replica::new(), Replica::new());
         let mut eventless = Replica::new();
         let (mut stock, mut lists) = (StockOracle::default(), ListOracle::default());
         for batch in &batches {
             let applied = batched.apply(batch);
             prop_assert_eq!(&applied, &single.apply_one_by_one(batch));
-            if batch.reload {
-                loaded.reload();
+            if batch.should_reload {
+                loaded.reload_snapshot();
             }
             prop_assert_eq!(&applied, &loaded.apply(batch));
             prop_assert_eq!(&applied.outcomes, &eventless.apply_without_events(batch));
@@ -61,7 +61,7 @@ proptest! {
             stock.record(&applied.events);
             stock.check(&batched.shard)?;
             lists.record(&applied.events);
-            if batch.reload {
+            if batch.should_reload {
                 lists.check(&batched.shard)?;
             }
             batched.check_invariants()?;
@@ -72,13 +72,13 @@ proptest! {
 
     /// The leader's check before proposing a reservation request predicts the outcome of applying it.
     #[test]
-    fn leader_precheck_predicts_apply_outcome(batches in batches(80)) {
+    fn leader_precheck_predicts_apply_outcome(batches in batches_strategy(80)) {
         let mut replica = Replica::new();
         for batch in &batches {
             replica.apply(&TestBatch { requests: Vec::new(), ..batch.clone() });
             for request in &batch.requests {
-                let expected = replica.precheck_attempt(request);
-                let applied = replica.send(batch.now, std::slice::from_ref(request));
+                let expected = replica.precheck_reservation(request);
+                let applied = replica.apply_requests(batch.now, std::slice::from_ref(request));
                 if let Some(expected) = expected {
                     prop_assert_eq!(expected.err(), match &applied.outcomes[0] {
                         Outcome::Refused(refusal) => Some(refusal.clone()),
@@ -91,16 +91,16 @@ proptest! {
 
     /// For a day, a retry with the same key returns the first response, regardless of later changes.
     #[test]
-    fn retry_returns_first_response(batches in batches(80)) {
+    fn retry_returns_first_response(batches in batches_strategy(80)) {
         let mut replica = Replica::new();
         let mut responses = ResponseOracle::default();
         for batch in &batches {
             for request in &batch.requests {
-                let applied = replica.send(batch.now, std::slice::from_ref(request));
+                let applied = replica.apply_requests(batch.now, std::slice::from_ref(request));
                 responses.check(&replica.shard, request, &applied.outcomes[0])?;
             }
-            if batch.reload {
-                replica.reload();
+            if batch.should_reload {
+                replica.reload_snapshot();
             }
         }
     }
@@ -109,7 +109,7 @@ proptest! {
     /// runs outdated payment tasks. Units must never be oversold. Once the payment provider recovers, every
     /// saga must finish, and no buyer may be charged without an order.
     #[test]
-    fn sagas_finish_and_match_provider_balances(actions in actions(250)) {
+    fn sagas_finish_and_match_provider_balances(actions in actions_strategy(250)) {
         let mut simulation = SagaSimulation::new();
         for action in &actions {
             simulation.perform(action);
@@ -125,7 +125,7 @@ proptest! {
     /// and reordered. The shard's invariants must hold, and no refund may be counted twice. Once everything
     /// is delivered, the order's amounts must match the provider's ledger.
     #[test]
-    fn order_converges_to_the_provider_ledger(steps in provider_side_changes::steps(120)) {
+    fn order_converges_to_the_provider_ledger(steps in provider_side_changes::steps_strategy(120)) {
         let mut simulation = OrderSimulation::new();
         for step in &steps {
             simulation.perform(step);
@@ -142,12 +142,12 @@ proptest! {
 fn saga_strategy_produces_orders() {
     use proptest::strategy::{Strategy, ValueTree};
     let mut runner = proptest::test_runner::TestRunner::deterministic();
-    let orders = (0..50).map(|_| {
+    let order_counts = (0..50).map(|_| {
         let mut simulation = SagaSimulation::new();
         let actions =
-            actions(250).new_tree(&mut runner).expect("the strategy generates a sequence").current();
+            actions_strategy(250).new_tree(&mut runner).expect("the strategy generates a sequence").current();
         actions.iter().for_each(|action| simulation.perform(action));
         simulation.order_count()
     });
-    assert!(orders.sum::<usize>() > 50);
+    assert!(order_counts.sum::<usize>() > 50);
 }

@@ -27,11 +27,11 @@ pub(crate) enum Step {
     RefundInDashboard(u64, RefundStatus),
     /// Makes one of the provider's refunds succeed or fail.
     SettleRefund(Index, RefundStatus),
-    Dispute(&'static str),
+    SetDisputeStatus(&'static str),
     /// Requests a refund through this server's API. The fields are the amount (`None` for all that remains)
     /// and whether to restock the units.
-    Refund(Option<u64>, bool),
-    Return,
+    RequestRefund(Option<u64>, bool),
+    ReturnUnit,
     SyncOrder,
     DeliverEvent(Index),
     /// Runs a pending task (a call to the provider). If `is_stale`, runs any past task instead, as an earlier
@@ -44,10 +44,10 @@ pub(crate) enum Step {
     },
     /// Delivers the results of an earlier `Execute` step to the shard, late or again.
     DeliverReports(Index),
-    Reload,
+    ReloadFromSnapshot,
 }
 
-pub(crate) fn steps(max_len: usize) -> impl Strategy<Value = Vec<Step>> {
+pub(crate) fn steps_strategy(max_len: usize) -> impl Strategy<Value = Vec<Step>> {
     use RefundStatus::{Failed, Pending, Succeeded};
     let (index, amount) = (any::<Index>, || select(vec![300, 500, 500, 1_000, 1_500, PAYMENT_TOTAL]));
     let initial_status = || select(vec![Pending, Succeeded]);
@@ -55,15 +55,15 @@ pub(crate) fn steps(max_len: usize) -> impl Strategy<Value = Vec<Step>> {
         6 => amount().prop_map(Step::CaptureInDashboard),
         12 => (amount(), initial_status()).prop_map(|(amount, status)| Step::RefundInDashboard(amount, status)),
         16 => (index(), select(vec![Succeeded, Failed, Failed])).prop_map(|(refund, status)| Step::SettleRefund(refund, status)),
-        2 => select(vec!["under_review", "won", "won", "won", "lost"]).prop_map(Step::Dispute),
-        12 => (prop::option::of(amount()), prop::bool::weighted(0.3)).prop_map(|(amount, restock)| Step::Refund(amount, restock)),
-        2 => Just(Step::Return),
+        2 => select(vec!["under_review", "won", "won", "won", "lost"]).prop_map(Step::SetDisputeStatus),
+        12 => (prop::option::of(amount()), prop::bool::weighted(0.3)).prop_map(|(amount, restock)| Step::RequestRefund(amount, restock)),
+        2 => Just(Step::ReturnUnit),
         1 => Just(Step::SyncOrder),
         14 => index().prop_map(Step::DeliverEvent),
         50 => (index(), prop::bool::weighted(0.3), initial_status(), prop::bool::weighted(0.6))
             .prop_map(|(task, is_stale, status, is_reported)| Step::Execute { task, is_stale, status, is_reported }),
         16 => index().prop_map(Step::DeliverReports),
-        2 => Just(Step::Reload),
+        2 => Just(Step::ReloadFromSnapshot),
     ];
     prop::collection::vec(step, 1..max_len)
 }
@@ -120,9 +120,9 @@ impl OrderSimulation {
             Step::SettleRefund(index, status) => {
                 self.ledger.settle_refund(index.index(self.ledger.refunds.len().max(1)), *status)
             }
-            Step::Dispute(status) => self.ledger.open_or_update_dispute(status),
-            Step::Refund(amount, restock) => _ = self.request_refund(*amount, *restock),
-            Step::Return => {
+            Step::SetDisputeStatus(status) => self.ledger.open_or_update_dispute(status),
+            Step::RequestRefund(amount, restock) => _ = self.request_refund(*amount, *restock),
+            Step::ReturnUnit => {
                 let units = ReturnUnits { id: return_id(1), order: order_id(1), quantity: 1 };
                 self.returned_units += u32::from(self.send(Command::ReturnUnits(units)));
             }
@@ -139,7 +139,7 @@ impl OrderSimulation {
             Step::DeliverReports(index) => {
                 pick(index, self.reports.len()).into_iter().for_each(|index| self.deliver_reports(index))
             }
-            Step::Reload => self.replica.reload(),
+            Step::ReloadFromSnapshot => self.replica.reload_snapshot(),
         }
     }
 

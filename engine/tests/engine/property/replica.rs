@@ -6,7 +6,7 @@ use engine::{
 };
 use proptest::prelude::*;
 
-use super::batches::{Request, TestBatch};
+use super::batches::{TestBatch, TestRequest};
 use super::stats::StatsOracle;
 use crate::fixtures::{
     self, ApplyOutput, INIT_SHARD, apply, apply_batch, put_product, reload_from_snapshot, sale_terms,
@@ -21,13 +21,13 @@ impl Replica {
     /// Creates an initialized shard with five products.
     pub(crate) fn new() -> Replica {
         let mut shard = Shard::new(ShardId(0));
-        let products = ["shoe.42", "shoe.43", "shoe.44", "slot", "card"].map(put_initial_product);
+        let products = ["shoe.42", "shoe.43", "shoe.44", "slot", "card"].map(initial_product_command);
         apply(&mut shard, UnixMillis(0), [INIT_SHARD].into_iter().chain(products).map(Proposal::new));
         Replica { shard, stats: StatsOracle::default() }
     }
 
     pub(crate) fn apply(&mut self, batch: &TestBatch) -> ApplyOutput {
-        self.send(batch.now, &batch.requests)
+        self.apply_requests(batch.now, &batch.requests)
     }
 
     pub(crate) fn apply_without_events(&mut self, batch: &TestBatch) -> Vec<Outcome> {
@@ -40,28 +40,28 @@ impl Replica {
     }
 
     pub(crate) fn apply_one_by_one(&mut self, batch: &TestBatch) -> ApplyOutput {
-        let mut applied = self.send(batch.now, &[]);
+        let mut applied = self.apply_requests(batch.now, &[]);
         // Read the state machine version once: a command that activates a new version affects only
         // later batches.
         let state_machine_version = self.shard.state_machine_version();
         for request in &batch.requests {
-            let single =
+            let single_batch =
                 Batch { now: batch.now, state_machine_version, proposals: vec![to_proposal(request)] };
-            let single = apply_batch(&mut self.shard, &single);
-            applied.outcomes.extend(single.outcomes);
-            applied.events.extend(single.events);
+            let single_output = apply_batch(&mut self.shard, &single_batch);
+            applied.outcomes.extend(single_output.outcomes);
+            applied.events.extend(single_output.events);
         }
         applied
     }
 
-    pub(crate) fn send(&mut self, now: UnixMillis, requests: &[Request]) -> ApplyOutput {
+    pub(crate) fn apply_requests(&mut self, now: UnixMillis, requests: &[TestRequest]) -> ApplyOutput {
         apply(&mut self.shard, now, requests.iter().map(to_proposal))
     }
 
     /// Runs the check that a leader makes before it proposes a reservation request. Returns `None` if the
     /// command is of another kind, has a known idempotency key, is past its deadline or needs a newer state
     /// machine version.
-    pub(crate) fn precheck_attempt(&self, request: &Request) -> Option<Result<(), Refusal>> {
+    pub(crate) fn precheck_reservation(&self, request: &TestRequest) -> Option<Result<(), Refusal>> {
         let attempt = request.command.reservation_attempt()?;
         let key = to_proposal(request).key_fingerprint;
         if key.is_some_and(|key| self.shard.lookup_idempotency_key(&key).is_some())
@@ -70,7 +70,7 @@ impl Replica {
         {
             return None;
         }
-        let availability = self.shard.check_attempt(attempt, key.is_some());
+        let availability = self.shard.check_reservation_attempt(attempt, key.is_some());
         Some(
             availability
                 .map(|availability| assert!(availability.available >= u64::from(attempt.reserve.quantity))),
@@ -78,7 +78,7 @@ impl Replica {
     }
 
     /// Replaces the shard with a copy loaded from its snapshot.
-    pub(crate) fn reload(&mut self) {
+    pub(crate) fn reload_snapshot(&mut self) {
         self.shard = reload_from_snapshot(&self.shard);
         self.stats = StatsOracle::default();
     }
@@ -97,12 +97,12 @@ impl Replica {
     }
 }
 
-fn to_proposal(request: &Request) -> Proposal {
-    let proposal = fixtures::proposal(request.key.map(u32::from), request.command.clone());
+fn to_proposal(request: &TestRequest) -> Proposal {
+    let proposal = fixtures::proposal(request.idempotency_key.map(u32::from), request.command.clone());
     Proposal { not_after: request.not_after, ..proposal }
 }
 
-fn put_initial_product(product: &str) -> Command {
+fn initial_product_command(product: &str) -> Command {
     let payment_mode = match product {
         "slot" => PaymentMode::None,
         "card" => PaymentMode::Provider,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use engine::{Command, CommandSuccess, Outcome, Refusal, Shard, ShardResponse, limits};
 use proptest::prelude::*;
 
-use super::batches::Request;
+use super::batches::TestRequest;
 use crate::fixtures::with_payment_amount;
 
 /// Remembers the first request, its execution time and its response for each idempotency key.
@@ -18,10 +18,10 @@ impl ResponseOracle {
     pub(crate) fn check(
         &mut self,
         shard: &Shard,
-        request: &Request,
+        request: &TestRequest,
         outcome: &Outcome,
     ) -> Result<(), TestCaseError> {
-        let Some(key) = request.key else {
+        let Some(key) = request.idempotency_key else {
             prop_assert!(!matches!(outcome, Outcome::Replayed(_) | Outcome::Refused(Refusal::KeyReused)));
             return Ok(());
         };
@@ -48,7 +48,7 @@ impl ResponseOracle {
 }
 
 /// Formats a request for comparison. Clears the ids that the HTTP layer generates anew for each retry.
-fn canonical_request(request: &Request) -> String {
+fn canonical_request(request: &TestRequest) -> String {
     let mut command = request.command.clone();
     match &mut command {
         Command::Reserve(reserve) => {

@@ -43,7 +43,7 @@ pub(crate) enum Action {
     Reload,
 }
 
-pub(crate) fn actions(max_len: usize) -> impl Strategy<Value = Vec<Action>> {
+pub(crate) fn actions_strategy(max_len: usize) -> impl Strategy<Value = Vec<Action>> {
     let id = || 0..24_u64;
     let action = prop_oneof![
         6 => (id(), id()).prop_map(|(reservation, order)| Action::Purchase(reservation, order)),
@@ -75,7 +75,7 @@ pub(crate) struct SagaSimulation {
     provider: FakeProvider,
     /// Every task that was ever pending.
     past_tasks: Vec<PaymentTask>,
-    reports: Vec<PaymentTaskReport>,
+    past_reports: Vec<PaymentTaskReport>,
 }
 
 impl SagaSimulation {
@@ -86,17 +86,18 @@ impl SagaSimulation {
             now,
             provider: FakeProvider::default(),
             past_tasks: Vec::new(),
-            reports: Vec::new(),
+            past_reports: Vec::new(),
         }
     }
 
     pub(crate) fn perform(&mut self, action: &Action) {
         match *action {
             Action::Purchase(number, order_number) => {
-                let purchase = Purchase { reserve: reserve(number, order_number), params: payment_params() };
+                let purchase =
+                    Purchase { reserve: reserve_command(number, order_number), params: payment_params() };
                 self.send(Command::Purchase(Box::new(purchase)));
             }
-            Action::Reserve(number) => self.send(Command::Reserve(reserve(number, number))),
+            Action::Reserve(number) => self.send(Command::Reserve(reserve_command(number, number))),
             Action::Pay(number, order_number) => {
                 let (reservation, order) = (reservation_id(number), order_id(order_number));
                 let pay = Pay { reservation, buyer: None, order, params: payment_params() };
@@ -131,8 +132,8 @@ impl SagaSimulation {
                 quantity: 1,
             })),
             Action::Execute(index, roll, is_delivered) => {
-                let open = self.tasks();
-                if let Some(task) = open.get(index % open.len().max(1)) {
+                let pending_tasks = self.pending_tasks();
+                if let Some(task) = pending_tasks.get(index % pending_tasks.len().max(1)) {
                     self.execute(task, roll, is_delivered);
                 }
             }
@@ -142,7 +143,7 @@ impl SagaSimulation {
                 }
             }
             Action::Redeliver(index) => {
-                if let Some(report) = self.reports.get(index % self.reports.len().max(1)).cloned() {
+                if let Some(report) = self.past_reports.get(index % self.past_reports.len().max(1)).cloned() {
                     self.send(Command::ReportTask(report));
                 }
             }
@@ -157,21 +158,21 @@ impl SagaSimulation {
     /// Runs all tasks successfully while time advances, and fails if any saga does not finish.
     pub(crate) fn run_to_completion(&mut self) -> Result<(), TestCaseError> {
         for _ in 0..200 {
-            let (rechecks, open): (Vec<PaymentTask>, Vec<PaymentTask>) = self
-                .tasks()
+            let (rechecks, other_tasks): (Vec<PaymentTask>, Vec<PaymentTask>) = self
+                .pending_tasks()
                 .into_iter()
                 .partition(|task| matches!(task.step, PaymentTaskStep::Recheck { .. }));
-            if open.is_empty() && self.shard.next_deadline().is_none() {
+            if other_tasks.is_empty() && self.shard.next_deadline().is_none() {
                 let hash = self.shard.state_hash();
                 rechecks.iter().for_each(|task| self.execute(task, 0, true));
                 if self.shard.state_hash() == hash {
                     return Ok(());
                 }
             }
-            open.iter().for_each(|task| self.execute(task, 0, true));
+            other_tasks.iter().for_each(|task| self.execute(task, 0, true));
             self.perform(&Action::Wait(30_000));
         }
-        Err(TestCaseError::fail(format!("tasks did not finish: {:?}", self.tasks())))
+        Err(TestCaseError::fail(format!("tasks did not finish: {:?}", self.pending_tasks())))
     }
 
     /// Checks the invariants that hold after every step.
@@ -188,7 +189,7 @@ impl SagaSimulation {
         for order in self.list_orders() {
             prop_assert!(ordered_reservations.insert(order.reservation), "one order for each reservation");
         }
-        let tasks = self.tasks();
+        let tasks = self.pending_tasks();
         self.past_tasks
             .extend(tasks.into_iter().filter(|task| !self.past_tasks.contains(task)).collect::<Vec<_>>());
         Ok(())
@@ -233,13 +234,13 @@ impl SagaSimulation {
         lists::list_orders([&lists], &ListFilter::default(), None, usize::MAX).items
     }
 
-    fn tasks(&self) -> Vec<PaymentTask> {
+    fn pending_tasks(&self) -> Vec<PaymentTask> {
         self.shard.payment_tasks(None).flat_map(|saga| saga.tasks).collect()
     }
 
     fn execute(&mut self, task: &PaymentTask, roll: u8, is_delivered: bool) {
         let report = self.provider.execute(task, roll);
-        self.reports.push(report.clone());
+        self.past_reports.push(report.clone());
         if is_delivered {
             self.send(Command::ReportTask(report));
         }
@@ -250,7 +251,7 @@ impl SagaSimulation {
     }
 }
 
-fn reserve(number: u64, order_number: u64) -> Reserve {
+fn reserve_command(number: u64, order_number: u64) -> Reserve {
     let quantity = 1 + u32::from(number % 2 == 1);
     let reserve = reserve_one_unit(number, "card", &format!("buyer-{}", number % 5));
     Reserve { order: order_id(order_number), quantity, order_immediately: true, ..reserve }

@@ -43,7 +43,7 @@ impl ClaimsPolicy {
 
     /// Applies the checks that [`ClaimsPolicy::build_validation`] cannot express, and extracts the subject
     /// and the validity period.
-    pub(super) fn check(&self, claims: &Claims) -> Result<VerifiedClaims, JwtError> {
+    pub(super) fn verify_claims(&self, claims: &Claims) -> Result<VerifiedClaims, JwtError> {
         let claim = |name| claims.get(name).unwrap_or(&Value::Null);
         let invalid_claim = |name: &str| JwtError::InvalidClaim(name.to_owned());
         // Amazon Cognito's access tokens name the application in `client_id` and have no `aud`.

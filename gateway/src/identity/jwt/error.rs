@@ -39,9 +39,9 @@ pub enum JwtError {
     InvalidClient,
     #[error("the JWT's `{0}` claim does not meet this shop's requirements")]
     UnmetRule(String),
-    #[error("the JWT expired at {}; get a new one", time::format(*.0))]
+    #[error("the JWT expired at {}; get a new one", time::format_rfc3339(*.0))]
     Expired(UnixMillis),
-    #[error("the JWT is not valid before {} (`nbf`)", time::format(*.0))]
+    #[error("the JWT is not valid before {} (`nbf`)", time::format_rfc3339(*.0))]
     NotYetValid(UnixMillis),
 }
 

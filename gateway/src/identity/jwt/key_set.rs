@@ -93,11 +93,11 @@ impl KeySet {
         if self.0.len() > KEYS_MAX {
             return Err(KeyError::TooMany { max: KEYS_MAX, kind: "keys" });
         }
-        let has_too_many_unnamed = |algorithm| {
+        let has_too_many_without_kid = |algorithm| {
             self.0.iter().filter(|key| key.id.is_none() && key.algorithms.contains(&algorithm)).count()
                 > KEYS_WITHOUT_KID_MAX
         };
-        if PUBLIC_KEY_ALGORITHMS.into_iter().chain([Algorithm::HS256]).any(has_too_many_unnamed) {
+        if PUBLIC_KEY_ALGORITHMS.into_iter().chain([Algorithm::HS256]).any(has_too_many_without_kid) {
             return Err(KeyError::TooMany {
                 max: KEYS_WITHOUT_KID_MAX,
                 kind: "keys of one algorithm without a `kid`",

@@ -47,14 +47,14 @@ fn parse_rsa(der: &[u8]) -> Option<(&'static [Algorithm], DecodingKey)> {
     let (algorithm, rest) = split_element(info, SEQUENCE_TAG)?;
     let (bits, _) = split_element(rest, BIT_STRING_TAG)?;
     let (key, _) = split_element(bits.strip_prefix(b"\0")?, SEQUENCE_TAG)?;
-    let (n, rest) = split_element(key, INTEGER_TAG)?;
-    let (e, _) = split_element(rest, INTEGER_TAG)?;
+    let (modulus, rest) = split_element(key, INTEGER_TAG)?;
+    let (exponent, _) = split_element(rest, INTEGER_TAG)?;
     let algorithms: &[Algorithm] = match algorithm {
         RSA_ALGORITHM => &[Algorithm::RS256, Algorithm::PS256],
         _ if algorithm.starts_with(RSA_PSS_ALGORITHM) => &[Algorithm::PS256],
         _ => return None,
     };
-    Some((algorithms, DecodingKey::from_rsa_raw_components(n, e)))
+    Some((algorithms, DecodingKey::from_rsa_raw_components(modulus, exponent)))
 }
 
 /// Splits `der` into the content of its first element and the remaining bytes, if that element has `tag`.

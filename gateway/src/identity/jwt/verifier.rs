@@ -107,9 +107,9 @@ impl JwtVerifier {
             Some(claims) => claims,
             None => {
                 let header = decode_header(token).map_err(|_| JwtError::Malformed)?;
-                let is_outdated =
+                let are_keys_outdated =
                     self.0.fetch_schedule.as_ref().is_some_and(|schedule| !schedule.has_current_keys());
-                if is_outdated && state.lacks_public_key(&header) {
+                if are_keys_outdated && state.lacks_public_key(&header) {
                     return Err(JwtError::KeysUnavailable);
                 }
                 let claims = state.verify(token, &header, &self.0.policy)?;
@@ -154,7 +154,7 @@ impl KeyState {
         let mut last_error = JwtError::UnknownKey;
         for key in self.keys.candidate_keys(header)? {
             match decode::<Claims>(token, &key.decoding_key, &policy.build_validation(header.alg)) {
-                Ok(token) => return policy.check(&token.claims),
+                Ok(token) => return policy.verify_claims(&token.claims),
                 Err(error) => last_error = error.into(),
             }
             if last_error != JwtError::InvalidSignature {

@@ -84,7 +84,7 @@ impl Inventory for FakeBackend {
         query: Query,
         _deadline: Instant,
     ) -> Result<Result<ShardResponse, Refusal>, SubmitError> {
-        self.state().waiting_lists.leader_queries += 1;
+        self.state().waiting_lists.leader_query_count += 1;
         let injected = self.run_next_fault().await?;
         Ok(injected.unwrap_or_else(|| self.state().shards[usize::from(shard.0)].query(&query)))
     }
@@ -107,7 +107,7 @@ impl Inventory for FakeBackend {
     }
 
     async fn sync_lanes(&self, product: &ProductId, _: Instant) -> Result<(), SubmitError> {
-        if self.state().should_fail_syncs {
+        if self.state().should_fail_lane_syncs {
             return Err(SubmitError::Unavailable);
         }
         let source = self.state().shards[usize::from(product.shard(SHARD_COUNT).0)].lane_terms(product);
@@ -134,11 +134,11 @@ impl Inventory for FakeBackend {
         after: Option<&ProductId>,
         limit: usize,
     ) -> Vec<Arc<ProductView>> {
-        let mut all: Vec<ProductView> =
+        let mut products: Vec<ProductView> =
             self.state().shards.iter().flat_map(engine::Shard::products).collect();
-        all.retain(|product| product.lane_index() == 0 && filter.matches(&product.id, &product.details));
-        all.sort_by(|a, b| a.id.cmp(&b.id));
-        let remaining = all.into_iter().filter(|product| after.is_none_or(|after| product.id > *after));
+        products.retain(|product| product.lane_index() == 0 && filter.matches(&product.id, &product.details));
+        products.sort_by(|a, b| a.id.cmp(&b.id));
+        let remaining = products.into_iter().filter(|product| after.is_none_or(|after| product.id > *after));
         remaining.take(limit).filter_map(|product| self.cached_product(&product.id)).collect()
     }
 
@@ -155,7 +155,8 @@ impl Inventory for FakeBackend {
         limit: usize,
     ) -> Result<EventPage, ReadEventsError> {
         let mut state = self.state();
-        let (engine, journal) = (&state.shards[usize::from(shard.0)], &state.journals[usize::from(shard.0)]);
+        let (engine, journal) =
+            (&state.shards[usize::from(shard.0)], &state.retained_events[usize::from(shard.0)]);
         let after = match position {
             EventPosition::Oldest => engine.journal_start_cursor(),
             EventPosition::Newest => engine.event_sequence(),
@@ -192,7 +193,7 @@ impl FakeBackend {
     }
 
     pub(crate) fn set_lane_syncs_failing(&self, should_fail: bool) {
-        self.state().should_fail_syncs = should_fail;
+        self.state().should_fail_lane_syncs = should_fail;
     }
 
     pub(crate) fn product_view(&self, id: &str) -> ProductView {
@@ -203,7 +204,7 @@ impl FakeBackend {
     /// Appends `count` copies of a shard's newest event, a second apart, to the list that `read_events`
     /// reads. The shard's own state does not include the copies.
     pub(crate) fn repeat_newest_event(&self, shard: ShardId, count: u64) {
-        let journal = &mut self.state().journals[usize::from(shard.0)];
+        let journal = &mut self.state().retained_events[usize::from(shard.0)];
         let newest = journal.last().expect("an event").clone();
         journal.extend((1..=count).map(|offset| Event {
             sequence: newest.sequence + offset,
@@ -237,11 +238,14 @@ impl FakeBackend {
             idempotency_scope.map(|scope| IdempotencyFingerprint::new(&SHARD_SECRET, &scope, &command));
         let proposal = Proposal { command, key_fingerprint, not_after: UnixMillis::NEVER };
         let outcome = self.apply(shard, vec![proposal]).pop().expect("one outcome per proposal");
-        let (done, replayed) = match outcome {
+        let (success, replayed) = match outcome {
             Outcome::Done(done) => (done, false),
             Outcome::Replayed(done) => (done, true),
             Outcome::Refused(refusal) => return CommandResult::Refused(refusal),
         };
-        CommandResult::Done { response: self.state().shards[usize::from(shard.0)].response(&done), replayed }
+        CommandResult::Done {
+            response: self.state().shards[usize::from(shard.0)].response(&success),
+            replayed,
+        }
     }
 }

@@ -26,7 +26,7 @@ use gateway::backend_api::ReplayFrom;
 use gateway::{Backend, Config, Gateway};
 pub(crate) use payments::FakeProvider;
 use tokio::sync::Notify;
-pub(crate) use waiting_lists::{BEACON_CHAIN, DRAW_COMMITMENT, ReplicaState, beacon_signature};
+pub(crate) use waiting_lists::{BEACON_CHAIN_HASH, DRAW_COMMITMENT, ReplicaState, beacon_signature};
 
 pub(crate) const SHARD_COUNT: u16 = 3;
 
@@ -45,7 +45,7 @@ pub(crate) struct FakeBackend {
 struct BackendState {
     shards: Vec<Shard>,
     /// The retained events of each shard.
-    journals: Vec<Vec<Event>>,
+    retained_events: Vec<Vec<Event>>,
     /// The number of events that the gateway has read.
     events_read: usize,
     /// Starting point of the last request to redeliver events to an external system (a sink).
@@ -60,7 +60,7 @@ struct BackendState {
     not_ready_reason: Option<String>,
     should_fail_lists: bool,
     /// Whether copying a product's sale terms to the other shards that share its stock fails.
-    should_fail_syncs: bool,
+    should_fail_lane_syncs: bool,
     /// For each idempotency key, when `submit_delayed` last refused a command. `submit_delayed` fails for a
     /// command with that key that arrived before the refusal.
     refused_at: BTreeMap<String, std::time::Instant>,
@@ -78,7 +78,7 @@ impl FakeBackend {
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).expect("clock is after 1970");
         let state = BackendState {
             shards: (0..SHARD_COUNT).map(|id| Shard::new(ShardId(id))).collect(),
-            journals: vec![Vec::new(); SHARD_COUNT.into()],
+            retained_events: vec![Vec::new(); SHARD_COUNT.into()],
             now_ms: u64::try_from(since_epoch.as_millis()).expect("milliseconds fit in u64"),
             ..BackendState::default()
         };
@@ -161,11 +161,11 @@ impl FakeBackend {
             &mut events,
         );
         let (blocks, oldest_cursor) = (shard.take_event_blocks(), shard.journal_start_cursor());
-        let journal = &mut state.journals[index];
-        journal.extend(
+        let shard_events = &mut state.retained_events[index];
+        shard_events.extend(
             blocks.iter().flat_map(|block| block.events_after(0)).map(|event| event.expect("an event")),
         );
-        journal.drain(..journal.partition_point(|event| event.sequence <= oldest_cursor));
+        shard_events.drain(..shard_events.partition_point(|event| event.sequence <= oldest_cursor));
         for event in events {
             match event.payload {
                 EventPayload::Erasure(buyer) => {

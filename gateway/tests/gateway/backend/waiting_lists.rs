@@ -10,7 +10,7 @@ use gateway::backend_api::{BeaconError, WaitingListBackend};
 
 use super::{FakeBackend, SHARD_COUNT};
 
-pub(crate) const BEACON_CHAIN: [u8; 32] = [0xbe; 32];
+pub(crate) const BEACON_CHAIN_HASH: [u8; 32] = [0xbe; 32];
 pub(crate) const DRAW_COMMITMENT: [u8; 32] = [0xc0; 32];
 
 /// Returns the only signature of `round` that the backend accepts.
@@ -31,8 +31,8 @@ pub(crate) enum ReplicaState {
 #[derive(Default)]
 pub(super) struct WaitingListState {
     replica: ReplicaState,
-    local_queries: usize,
-    pub(super) leader_queries: usize,
+    local_query_count: usize,
+    pub(super) leader_query_count: usize,
     is_default_beacon: bool,
     proof: Option<Bytes>,
 }
@@ -47,7 +47,7 @@ impl WaitingListBackend for FakeBackend {
             // Yield so that concurrent requests overlap, as they do while a real shard answers.
             tokio::task::yield_now().await;
             let mut state = self.state();
-            state.waiting_lists.local_queries += 1;
+            state.waiting_lists.local_query_count += 1;
             match state.waiting_lists.replica {
                 ReplicaState::Current => Some(state.shards[usize::from(shard.0)].query(&query)),
                 ReplicaState::Behind => Some(Err(Refusal::NotFound)),
@@ -59,7 +59,7 @@ impl WaitingListBackend for FakeBackend {
     /// Round `n` is due `n` seconds after the Unix epoch.
     fn beacon_round(&self, time: UnixMillis) -> BeaconRound {
         let round = time.0.div_ceil(1_000);
-        BeaconRound { chain_hash: BEACON_CHAIN, round, due_at: UnixMillis(round * 1_000) }
+        BeaconRound { chain_hash: BEACON_CHAIN_HASH, round, due_at: UnixMillis(round * 1_000) }
     }
 
     fn is_default_beacon(&self) -> bool {
@@ -71,7 +71,8 @@ impl WaitingListBackend for FakeBackend {
         round: BeaconRound,
         signature: [u8; 48],
     ) -> BoxFuture<'_, Result<(), BeaconError>> {
-        let result = match (round.chain_hash == BEACON_CHAIN, signature == beacon_signature(round.round)) {
+        let result = match (round.chain_hash == BEACON_CHAIN_HASH, signature == beacon_signature(round.round))
+        {
             (false, _) => Err(BeaconError::BeaconMismatch),
             (true, false) => Err(BeaconError::WrongSignature),
             (true, true) => Ok(()),
@@ -106,7 +107,7 @@ impl FakeBackend {
     /// Returns the number of queries that this node's replica and the leader have received.
     pub(crate) fn local_and_leader_query_counts(&self) -> (usize, usize) {
         let state = &self.state().waiting_lists;
-        (state.local_queries, state.leader_queries)
+        (state.local_query_count, state.leader_query_count)
     }
 
     /// Advances each queue and draw by one step, as the shard's leader would. A queue that has opened is
@@ -122,12 +123,12 @@ impl FakeBackend {
         (0..3).for_each(|_| self.run_tasks(true));
     }
 
-    fn run_tasks(&self, fetches_beacon: bool) {
+    fn run_tasks(&self, supplies_beacon_signature: bool) {
         for shard in 0..SHARD_COUNT {
             let commands: Vec<WaitingListCommand> = {
                 let engine = &self.state().shards[usize::from(shard)];
                 let tasks = engine.waiting_list_tasks().into_iter();
-                tasks.filter_map(|task| next_command(engine, task, fetches_beacon)).collect()
+                tasks.filter_map(|task| next_command(engine, task, supplies_beacon_signature)).collect()
             };
             let proposals =
                 commands.into_iter().map(|command| Proposal::new(Command::WaitingList(Box::new(command))));
@@ -139,7 +140,7 @@ impl FakeBackend {
 fn next_command(
     shard: &engine::Shard,
     task: WaitingListTask,
-    fetches_beacon: bool,
+    supplies_beacon_signature: bool,
 ) -> Option<WaitingListCommand> {
     let view = match task {
         WaitingListTask::Shuffle { queue, .. } => {
@@ -150,7 +151,7 @@ fn next_command(
     let draw = view.id;
     match view.progress.phase {
         DrawPhase::Closed => Some(WaitingListCommand::CommitDraw { draw, commitment: DRAW_COMMITMENT }),
-        DrawPhase::Committed if fetches_beacon => Some(WaitingListCommand::RevealDraw {
+        DrawPhase::Committed if supplies_beacon_signature => Some(WaitingListCommand::RevealDraw {
             draw,
             signature: beacon_signature(view.settings.beacon.round),
         }),

@@ -4,7 +4,7 @@ use super::*;
 use crate::config::Role;
 use crate::membership::change::tests::members;
 
-const SHARDS: u16 = 6;
+const SHARD_COUNT: u16 = 6;
 
 /// A cluster in which nodes 1 to 9 are running. The nodes that are not members have no data.
 struct Cluster {
@@ -12,15 +12,15 @@ struct Cluster {
     cluster_report: ClusterReport,
 }
 
-fn node(id: NodeId) -> LayoutNode {
+fn layout_node(id: NodeId) -> LayoutNode {
     LayoutNode { peer_address: format!("node-{id}:9080"), ..LayoutNode::default() }
 }
 
-fn add(ids: &[NodeId], replicas: Option<u16>) -> ClusterChange {
-    ClusterChange::Add { nodes: ids.iter().map(|&id| (id, node(id).peer_address)).collect(), replicas }
+fn add_nodes(ids: &[NodeId], replicas: Option<u16>) -> ClusterChange {
+    ClusterChange::Add { nodes: ids.iter().map(|&id| (id, layout_node(id).peer_address)).collect(), replicas }
 }
 
-fn remove(node: NodeId) -> ClusterChange {
+fn remove_node(node: NodeId) -> ClusterChange {
     ClusterChange::Remove { node }
 }
 
@@ -30,15 +30,18 @@ fn members_with_voters(voters: &BTreeSet<NodeId>) -> Members {
 
 impl Cluster {
     fn new(node_count: NodeId, replica_count: u16) -> Cluster {
-        let nodes = (1..=node_count).map(|id| (id, node(id))).collect();
+        let nodes = (1..=node_count).map(|id| (id, layout_node(id))).collect();
         let layout = ClusterLayout { replica_count, nodes, ..ClusterLayout::default() };
         let placement =
-            placement::plan_initial(&layout.storage_nodes(&BTreeSet::new()), replica_count, SHARDS);
-        let empty = NodeReport { members: vec![Members::default(); SHARDS.into()], ..NodeReport::default() };
+            placement::plan_initial(&layout.storage_nodes(&BTreeSet::new()), replica_count, SHARD_COUNT);
+        let empty_report =
+            NodeReport { members: vec![Members::default(); SHARD_COUNT.into()], ..NodeReport::default() };
         let cluster_report = ClusterReport {
             members: placement.iter().map(|shard| members_with_voters(&shard.voters)).collect(),
             replacements: ReplacementHistory::default(),
-            reports: (1..=9).map(|id| (id, Ok(NodeReport { node: node(id), ..empty.clone() }))).collect(),
+            reports: (1..=9)
+                .map(|id| (id, Ok(NodeReport { node: layout_node(id), ..empty_report.clone() })))
+                .collect(),
         };
         Cluster { layout, cluster_report }
     }
@@ -82,115 +85,119 @@ impl Cluster {
 #[test]
 fn cluster_grows_and_shrinks_one_change_at_a_time() {
     let mut cluster = Cluster::new(1, 1);
-    cluster.assert_refuses(&remove(1), "the only storage node");
-    cluster.assert_refuses(&add(&[2], Some(2)), "2 replicas are not supported");
-    cluster.assert_refuses(&add(&[2], Some(3)), "3 replicas need 3 storage nodes");
-    assert_eq!(cluster.start_change(&add(&[2, 3], Some(3))), [1, 2, 3]);
-    for other in [add(&[4], None), remove(1), ClusterChange::Rebalance { replicas: None }] {
+    cluster.assert_refuses(&remove_node(1), "the only storage node");
+    cluster.assert_refuses(&add_nodes(&[2], Some(2)), "2 replicas are not supported");
+    cluster.assert_refuses(&add_nodes(&[2], Some(3)), "3 replicas need 3 storage nodes");
+    assert_eq!(cluster.start_change(&add_nodes(&[2, 3], Some(3))), [1, 2, 3]);
+    for other in [add_nodes(&[4], None), remove_node(1), ClusterChange::Rebalance { replicas: None }] {
         cluster.assert_refuses(&other, "add-node 2=node-2:9080 3=node-3:9080 --replicas 3`");
     }
     cluster.complete_change();
     assert!(
-        cluster.layout.has_completed(&add(&[2, 3], Some(3)))
-            && !cluster.layout.has_completed(&add(&[1], None))
+        cluster.layout.has_completed(&add_nodes(&[2, 3], Some(3)))
+            && !cluster.layout.has_completed(&add_nodes(&[1], None))
     );
-    cluster.assert_refuses(&add(&[1], None), "already a member");
-    cluster.assert_refuses(&remove(3), "would leave 2 storage nodes for 3 replicas");
-    cluster.assert_refuses(&remove(8), "not a member");
+    cluster.assert_refuses(&add_nodes(&[1], None), "already a member");
+    cluster.assert_refuses(&remove_node(3), "would leave 2 storage nodes for 3 replicas");
+    cluster.assert_refuses(&remove_node(8), "not a member");
     cluster.node_report_mut(5).node.role = Role::Gateway;
-    assert_eq!(cluster.start_change(&add(&[4, 5], None)), [1, 2, 3, 4]);
+    assert_eq!(cluster.start_change(&add_nodes(&[4, 5], None)), [1, 2, 3, 4]);
     cluster.complete_change();
-    assert_eq!(cluster.start_change(&remove(3)), [1, 2, 4]);
+    assert_eq!(cluster.start_change(&remove_node(3)), [1, 2, 4]);
     cluster.complete_change();
-    assert!(cluster.layout.has_completed(&remove(3)) && cluster.layout.nodes.keys().eq(&[1, 2, 4, 5]));
-    cluster.assert_refuses(&add(&[3], None), "cannot be reused");
+    assert!(cluster.layout.has_completed(&remove_node(3)) && cluster.layout.nodes.keys().eq(&[1, 2, 4, 5]));
+    cluster.assert_refuses(&add_nodes(&[3], None), "cannot be reused");
     cluster.cluster_report.replacements = ReplacementHistory::from_pair(2, 6);
-    cluster.assert_refuses(&add(&[7], None), "--old 2 --new 6 --peer HOST:PORT`");
+    cluster.assert_refuses(&add_nodes(&[7], None), "--old 2 --new 6 --peer HOST:PORT`");
 }
 
 #[test]
 fn node_of_another_cluster_is_refused() {
     let mut cluster = Cluster::new(3, 3);
     cluster.node_report_mut(4).members.pop();
-    cluster.assert_refuses(&add(&[4], None), "has 5 shards");
-    cluster.node_report_mut(1).connected.insert(4);
-    cluster.assert_refuses(&add(&[4], None), "an empty directory and an unused id");
+    cluster.assert_refuses(&add_nodes(&[4], None), "has 5 shards");
+    cluster.node_report_mut(1).connected_nodes.insert(4);
+    cluster.assert_refuses(&add_nodes(&[4], None), "an empty directory and an unused id");
     cluster.node_report_mut(5).members[0] = members_with_voters(&[5].into());
     cluster.node_report_mut(6).members[0] = members_with_voters(&[20].into());
     cluster.node_report_mut(7).layout_version = 1;
     for id in 5..=7 {
-        cluster.assert_refuses(&add(&[id], None), "data from another cluster");
+        cluster.assert_refuses(&add_nodes(&[id], None), "data from another cluster");
     }
     cluster.stop_node(8);
-    cluster.assert_refuses(&add(&[8], None), "cannot join: connection refused; check that node-8:9080 is");
+    cluster
+        .assert_refuses(&add_nodes(&[8], None), "cannot join: connection refused; check that node-8:9080 is");
     // An empty node learns this cluster's memberships as soon as it connects.
     cluster.node_report_mut(9).members[0] = members_with_voters(&[1, 2, 3].into());
-    cluster.start_change(&add(&[9], None));
+    cluster.start_change(&add_nodes(&[9], None));
 }
 
 #[test]
-fn only_the_lost_node_can_be_removed_while_it_is_needed() {
+fn unreachable_node_blocks_changes_that_depend_on_it() {
     let mut cluster = Cluster::new(4, 3);
     cluster.stop_node(2);
-    cluster.assert_refuses(&remove(3), "node 2 is not responding");
-    assert_eq!(cluster.start_change(&remove(2)), [1, 3, 4]);
+    cluster.assert_refuses(&remove_node(3), "node 2 is not responding");
+    assert_eq!(cluster.start_change(&remove_node(2)), [1, 3, 4]);
     let mut cluster = Cluster::new(3, 3);
     cluster.stop_node(2);
-    for request in [remove(2), ClusterChange::Rebalance { replicas: Some(1) }] {
+    for request in [remove_node(2), ClusterChange::Rebalance { replicas: Some(1) }] {
         cluster.assert_refuses(&request, "replace --old 2 --new ID --peer HOST:PORT`, or add a storage node");
     }
-    cluster.start_change(&add(&[4], None));
+    cluster.start_change(&add_nodes(&[4], None));
     cluster.complete_change();
     let has_both = |members: &Members| members.contains(2) && members.contains(4);
     assert!(!cluster.cluster_report.members.iter().any(has_both), "node 4 cannot connect to node 2");
     let mut leaders = cluster.cluster_report.members.iter().zip(&cluster.layout.preferred_leaders);
     assert!(leaders.all(|(members, &leader)| members.is_voter(leader)));
-    assert_eq!(cluster.start_change(&remove(2)), [1, 3, 4]);
+    assert_eq!(cluster.start_change(&remove_node(2)), [1, 3, 4]);
     let mut cluster = Cluster::new(3, 3);
     cluster.stop_node(2);
-    cluster.assert_refuses(&add(&[4, 5], Some(5)), "node 2 is not responding");
+    cluster.assert_refuses(&add_nodes(&[4, 5], Some(5)), "node 2 is not responding");
     let mut cluster = Cluster::new(3, 1);
     cluster.stop_node(2);
-    cluster.assert_refuses(&remove(2), "the only replica of shard 1");
-    cluster.assert_refuses(&remove(3), "node 2 is not responding");
+    cluster.assert_refuses(&remove_node(2), "the only replica of shard 1");
+    cluster.assert_refuses(&remove_node(3), "node 2 is not responding");
 }
 
 #[test]
 fn lost_nodes_can_be_removed_only_after_enough_nodes_are_added() {
     let mut cluster = Cluster::new(7, 7);
     (5..=7).for_each(|node| cluster.stop_node(node));
-    cluster.start_change(&add(&[8, 9], None));
+    cluster.start_change(&add_nodes(&[8, 9], None));
     cluster.complete_change();
-    cluster.assert_refuses(&remove(7), "replace --old 5 --new ID");
+    cluster.assert_refuses(&remove_node(7), "replace --old 5 --new ID");
 
     let mut cluster = Cluster::new(5, 5);
     (4..=5).for_each(|node| cluster.stop_node(node));
-    cluster.start_change(&add(&[6], None));
+    cluster.start_change(&add_nodes(&[6], None));
     cluster.complete_change();
-    cluster.assert_refuses(&remove(5), "replace --old 4 --new ID");
-    cluster.start_change(&add(&[7], None));
+    cluster.assert_refuses(&remove_node(5), "replace --old 4 --new ID");
+    cluster.start_change(&add_nodes(&[7], None));
     cluster.complete_change();
-    cluster.start_change(&remove(5));
-    assert_eq!((cluster.start_change(&remove(4)), cluster.layout.replica_count), (vec![1, 2, 3, 6, 7], 5));
+    cluster.start_change(&remove_node(5));
+    assert_eq!(
+        (cluster.start_change(&remove_node(4)), cluster.layout.replica_count),
+        (vec![1, 2, 3, 6, 7], 5)
+    );
 }
 
 #[test]
 fn removal_of_a_lost_node_supersedes_any_change() {
     let mut cluster = Cluster::new(1, 1);
-    cluster.start_change(&add(&[2, 3], Some(3)));
-    assert_eq!((cluster.start_change(&remove(3)), cluster.layout.replica_count), (vec![1, 2], 1));
-    assert_eq!(cluster.start_change(&remove(2)), [1]);
+    cluster.start_change(&add_nodes(&[2, 3], Some(3)));
+    assert_eq!((cluster.start_change(&remove_node(3)), cluster.layout.replica_count), (vec![1, 2], 1));
+    assert_eq!(cluster.start_change(&remove_node(2)), [1]);
     cluster.complete_change();
-    assert_eq!((cluster.layout.removed, cluster.layout.added), ([2, 3].into(), [].into()));
+    assert_eq!((cluster.layout.removed_nodes, cluster.layout.added_nodes), ([2, 3].into(), [].into()));
 
     let mut cluster = Cluster::new(4, 3);
-    cluster.start_change(&remove(4));
+    cluster.start_change(&remove_node(4));
     cluster.stop_node(2);
-    assert_eq!(cluster.start_change(&remove(2)), [1, 3, 4], "node 4 is needed after all");
+    assert_eq!(cluster.start_change(&remove_node(2)), [1, 3, 4], "node 4 is needed after all");
 
     let mut cluster = Cluster::new(3, 3);
-    cluster.start_change(&add(&[4], None));
+    cluster.start_change(&add_nodes(&[4], None));
     cluster.stop_node(2);
-    assert_eq!(cluster.start_change(&remove(2)), [1, 3, 4]);
-    cluster.assert_refuses(&remove(4), "would leave 2 storage nodes");
+    assert_eq!(cluster.start_change(&remove_node(2)), [1, 3, 4]);
+    cluster.assert_refuses(&remove_node(4), "would leave 2 storage nodes");
 }

@@ -2,9 +2,9 @@
 
 use super::*;
 
-struct Random(u64);
+struct SplitMix64(u64);
 
-impl Random {
+impl SplitMix64 {
     fn below(&mut self, end: u16) -> u16 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -22,7 +22,7 @@ impl Random {
         (0..count).map(node).collect()
     }
 
-    fn replicas(&mut self) -> u16 {
+    fn replica_count(&mut self) -> u16 {
         [1, 3, 3, 3, 5, 7][usize::from(self.below(6))]
     }
 }
@@ -48,16 +48,16 @@ fn copied_replica_count(before: &[ShardPlacement], after: &[ShardPlacement]) -> 
     before.iter().zip(after).map(|(before, after)| after.voters.difference(&before.voters).count()).sum()
 }
 
-fn is_within_one(counts: impl Iterator<Item = usize> + Clone) -> bool {
+fn differ_by_at_most_one(counts: impl Iterator<Item = usize> + Clone) -> bool {
     counts.clone().max() <= counts.min().map(|least| least + 1)
 }
 
 /// Asserts the properties that every placement must have.
-fn assert_valid_placement(placement: &[ShardPlacement], nodes: &StorageNodes, replicas: u16, seed: u64) {
+fn assert_valid_placement(placement: &[ShardPlacement], nodes: &StorageNodes, replica_count: u16, seed: u64) {
     let same_zone = |a: NodeId, b: NodeId| a == b || (nodes[&a].is_some() && nodes[&a] == nodes[&b]);
     let lead_count = |node: &NodeId| placement.iter().filter(|shard| shard.leader == *node).count();
     for ShardPlacement { voters, leader } in placement {
-        assert_eq!(voters.len(), nodes.len().min(replicas.into()), "seed {seed}");
+        assert_eq!(voters.len(), nodes.len().min(replica_count.into()), "seed {seed}");
         assert!(voters.contains(leader) && voters.iter().all(|node| nodes.contains_key(node)), "seed {seed}");
         assert!(voters.iter().all(|node| lead_count(leader) <= lead_count(node) + 1), "seed {seed}: leaders");
         let voters_in_zone = |node| voters.iter().filter(|&&voter| same_zone(voter, node)).count();
@@ -74,61 +74,67 @@ fn assert_valid_placement(placement: &[ShardPlacement], nodes: &StorageNodes, re
             }
         }
     }
-    if is_within_one(nodes.keys().map(|&node| replica_count_on(placement, node))) {
-        assert!(is_within_one(nodes.keys().map(lead_count)), "seed {seed}: leaders");
+    if differ_by_at_most_one(nodes.keys().map(|&node| replica_count_on(placement, node))) {
+        assert!(differ_by_at_most_one(nodes.keys().map(lead_count)), "seed {seed}: leaders");
     } else {
         assert!(nodes.values().any(Option::is_some), "seed {seed}: only zones excuse an imbalance");
     }
-    assert_eq!(plan(&voters(placement), nodes, replicas), placement, "seed {seed}: a second plan differs");
+    assert_eq!(
+        plan(&voters(placement), nodes, replica_count),
+        placement,
+        "seed {seed}: a second plan differs"
+    );
 }
 
 #[test]
-fn any_sequence_of_changes_stays_spread_and_balanced() {
+fn placement_stays_balanced_across_nodes_and_zones_after_changes() {
     for seed in 0..500 {
-        let mut random = Random(seed);
-        let (zone_count, shards) = (random.below(4), 1 + random.below(32));
-        let (nodes, replicas) = (random.nodes(zone_count), random.replicas());
-        let mut placement = plan_initial(&nodes, replicas, shards);
-        assert_valid_placement(&placement, &nodes, replicas, seed);
+        let mut random = SplitMix64(seed);
+        let (zone_count, shard_count) = (random.below(4), 1 + random.below(32));
+        let (nodes, replica_count) = (random.nodes(zone_count), random.replica_count());
+        let mut placement = plan_initial(&nodes, replica_count, shard_count);
+        assert_valid_placement(&placement, &nodes, replica_count, seed);
         for _ in 0..3 {
-            let (nodes, replicas) = (random.nodes(zone_count), random.replicas());
-            placement = plan(&voters(&placement), &nodes, replicas);
-            assert_eq!(placement.len(), usize::from(shards), "seed {seed}");
-            assert_valid_placement(&placement, &nodes, replicas, seed);
+            let (nodes, replica_count) = (random.nodes(zone_count), random.replica_count());
+            placement = plan(&voters(&placement), &nodes, replica_count);
+            assert_eq!(placement.len(), usize::from(shard_count), "seed {seed}");
+            assert_valid_placement(&placement, &nodes, replica_count, seed);
         }
     }
 }
 
 #[test]
-fn growth_copies_only_the_share_of_the_new_nodes() {
+fn adding_nodes_copies_only_their_share_of_replicas() {
     for seed in 0..300 {
-        let mut random = Random(seed);
-        let (replicas, shards) = (random.replicas(), 1 + random.below(48));
-        let old_count = replicas + random.below(5);
+        let mut random = SplitMix64(seed);
+        let (replica_count, shard_count) = (random.replica_count(), 1 + random.below(48));
+        let old_count = replica_count + random.below(5);
         let new_count = old_count + 1 + random.below(6);
-        let before = plan_initial(&nodes_without_zones(old_count), replicas, shards);
-        let after = plan(&voters(&before), &nodes_without_zones(new_count), replicas);
+        let before = plan_initial(&nodes_without_zones(old_count), replica_count, shard_count);
+        let after = plan(&voters(&before), &nodes_without_zones(new_count), replica_count);
         // The old nodes keep as many replicas as a balanced placement allows.
-        let (share, remainder) = ((replicas * shards) / new_count, (replicas * shards) % new_count);
+        let (share, remainder) =
+            ((replica_count * shard_count) / new_count, (replica_count * shard_count) % new_count);
         let kept_max = usize::from(share * old_count + remainder.min(old_count));
         assert_eq!(
             copied_replica_count(&before, &after),
-            usize::from(replicas * shards) - kept_max,
+            usize::from(replica_count * shard_count) - kept_max,
             "seed {seed}"
         );
     }
 }
 
 #[test]
-fn removal_copies_little_more_than_the_removed_share() {
+fn removing_node_copies_at_most_twice_its_replicas() {
     for seed in 0..300 {
-        let mut random = Random(seed);
-        let (replicas, shards) = (random.replicas(), 1 + random.below(48));
-        let count = replicas + 1 + random.below(8);
-        let (mut nodes, removed) = (nodes_without_zones(count), NodeId::from(1 + random.below(count)));
-        let before = plan_initial(&nodes, replicas, shards);
+        let mut random = SplitMix64(seed);
+        let (replica_count, shard_count) = (random.replica_count(), 1 + random.below(48));
+        let node_count = replica_count + 1 + random.below(8);
+        let (mut nodes, removed) =
+            (nodes_without_zones(node_count), NodeId::from(1 + random.below(node_count)));
+        let before = plan_initial(&nodes, replica_count, shard_count);
         nodes.remove(&removed);
-        let after = plan(&voters(&before), &nodes, replicas);
+        let after = plan(&voters(&before), &nodes, replica_count);
         assert!(
             copied_replica_count(&before, &after) <= 2 * replica_count_on(&before, removed),
             "seed {seed}"
@@ -137,15 +143,16 @@ fn removal_copies_little_more_than_the_removed_share() {
 }
 
 #[test]
-fn full_replication_has_round_robin_leaders_in_any_zones() {
+fn leaders_are_round_robin_when_every_node_holds_every_shard() {
     for seed in 0..100 {
-        let mut random = Random(seed);
-        let (nodes, shards) = (random.nodes(2), 1 + random.below(32));
-        let all = BTreeSet::from_iter(nodes.keys().copied());
-        let expected = all.iter().cycle().map(|&leader| ShardPlacement { voters: all.clone(), leader });
+        let mut random = SplitMix64(seed);
+        let (nodes, shard_count) = (random.nodes(2), 1 + random.below(32));
+        let all_nodes = BTreeSet::from_iter(nodes.keys().copied());
+        let expected =
+            all_nodes.iter().cycle().map(|&leader| ShardPlacement { voters: all_nodes.clone(), leader });
         assert_eq!(
-            plan_initial(&nodes, 12, shards),
-            Vec::from_iter(expected.take(shards.into())),
+            plan_initial(&nodes, 12, shard_count),
+            Vec::from_iter(expected.take(shard_count.into())),
             "seed {seed}"
         );
     }
@@ -154,11 +161,11 @@ fn full_replication_has_round_robin_leaders_in_any_zones() {
 #[test]
 fn six_consecutive_shards_have_six_leaders_after_bootstrap_or_growth() {
     let zoned = |count| (1..=count).map(|id| (id, Some(format!("zone-{}", id % 3)))).collect();
-    for (three, six) in [(nodes_without_zones(3), nodes_without_zones(6)), (zoned(3), zoned(6))] {
-        let grown = plan(&voters(&plan_initial(&three, 3, 12)), &six, 3);
-        for placement in [plan_initial(&six, 3, 12), grown] {
+    for (three_nodes, six_nodes) in [(nodes_without_zones(3), nodes_without_zones(6)), (zoned(3), zoned(6))] {
+        let grown = plan(&voters(&plan_initial(&three_nodes, 3, 12)), &six_nodes, 3);
+        for placement in [plan_initial(&six_nodes, 3, 12), grown] {
             assert_eq!(leaders(&placement), [1, 2, 3, 4, 5, 6, 1, 2, 3, 4, 5, 6]);
-            assert!(six.keys().all(|&node| replica_count_on(&placement, node) == 6));
+            assert!(six_nodes.keys().all(|&node| replica_count_on(&placement, node) == 6));
         }
     }
 }

@@ -13,7 +13,7 @@ use raft::snapshot::SnapshotStore;
 use raft::tombstone::Tombstone;
 use raft::types::{Entry, SnapshotMeta, Vote};
 
-use super::{SHARD, config, log_id};
+use super::{SHARD, log_id, node_config};
 use crate::Config;
 use crate::archive::{self, Archive, IndexStorage};
 use crate::replicas::store::ReplicaStore;
@@ -52,7 +52,7 @@ impl StorageFixture {
             ..log::Options::default()
         };
         let log = Log::open(handle.clone(), &data_dir.join("log"), options).unwrap();
-        let config = Config { shard_count: 2, ..config(1, [(1, String::new())].into(), 1, data_dir) };
+        let config = Config { shard_count: 2, ..node_config(1, [(1, String::new())].into(), 1, data_dir) };
         let store = ReplicaStore {
             data_dir: data_dir.to_owned(),
             snapshots: SnapshotStore::open(handle.clone(), &data_dir.join("snapshots")).unwrap(),
@@ -74,7 +74,7 @@ impl StorageFixture {
             log.save_committed(Some(log_id(2, 8))).await.unwrap();
             log.purge(log_id(2, 4)).await.unwrap();
             log.save_vote(&vote()).await.unwrap();
-            let [journal_dir, archive_dir] = directories(shard);
+            let [journal_dir, archive_dir] = journal_and_archive_dirs(shard);
             for number in 1..=2 {
                 let name = archive::file_name(ArchiveFileId { number, version: number, checksum: [0; 16] });
                 for (dir, name) in [(&journal_dir, format!("{number}.open")), (&archive_dir, name)] {
@@ -118,7 +118,7 @@ impl StorageFixture {
         let mut log = self.slot(shard).log.clone();
         let entries = log.try_get_log_entries(..).await.unwrap();
         let mut files = self.disk.files();
-        files.retain(|file| directories(shard).iter().any(|dir| file.starts_with(dir)));
+        files.retain(|file| journal_and_archive_dirs(shard).iter().any(|dir| file.starts_with(dir)));
         ShardData {
             entries: entries.iter().map(|entry| entry.log_id.index).collect(),
             committed: log.read_committed().await.unwrap().map(|committed| committed.index),
@@ -128,7 +128,7 @@ impl StorageFixture {
     }
 }
 
-fn directories(shard: ShardId) -> [PathBuf; 2] {
+fn journal_and_archive_dirs(shard: ShardId) -> [PathBuf; 2] {
     ["journal", "archive"].map(|name| Path::new(DATA_DIR).join(name).join(shard.0.to_string()))
 }
 
@@ -143,25 +143,25 @@ fn tombstone(is_reopened: bool) -> Option<Tombstone> {
 #[tokio::test]
 async fn crash_at_any_step_of_a_deletion_leaves_the_replica_or_its_tombstone() {
     let (mut kept_count, mut interrupted_count) = (0, 0);
-    for operations in 0.. {
+    for operation_count in 0.. {
         let mut is_complete = false;
         for seed in 0..4 {
             let storage = StorageFixture::populated().await;
             let (before, other_before) =
                 (storage.shard_data(SHARD).await, storage.shard_data(OTHER_SHARD).await);
             assert_eq!((before.entries.len(), before.has_snapshot, before.files.len()), (5, true, 4));
-            storage.disk.cut_power_after(operations);
+            storage.disk.cut_power_after(operation_count);
             is_complete = storage.store.delete(storage.slot(SHARD), REMOVAL_INDEX).await.is_ok();
             let storage = storage.crash_and_reopen(seed);
             let data_after_crash = storage.shard_data(SHARD).await;
 
             // Interrupt the recovery too, with a power loss. This power loss also discards the unsynced
             // writes that survived a process kill.
-            storage.disk.cut_power_after(operations / 2 + seed);
+            storage.disk.cut_power_after(operation_count / 2 + seed);
             let _interrupted = storage.store.recover(storage.replicas.slots()).await;
             let storage = storage.crash_and_reopen(seed + 100).recover().await;
 
-            let (slot, case) = (storage.slot(SHARD), format!("{operations} operations, seed {seed}"));
+            let (slot, case) = (storage.slot(SHARD), format!("{operation_count} operations, seed {seed}"));
             if slot.has_tombstone() {
                 assert_eq!(
                     (slot.tombstone(), storage.shard_data(SHARD).await),
@@ -193,17 +193,17 @@ async fn crash_at_any_step_of_a_deletion_leaves_the_replica_or_its_tombstone() {
 
 #[tokio::test]
 async fn crash_at_any_step_of_a_reopening_keeps_the_tombstone_and_the_new_entries() {
-    for operations in 0.. {
+    for operation_count in 0.. {
         let mut is_acknowledged = false;
         for seed in 0..4 {
             let storage = StorageFixture::populated().await;
             storage.store.delete(storage.slot(SHARD), REMOVAL_INDEX).await.unwrap();
-            storage.disk.cut_power_after(operations);
+            storage.disk.cut_power_after(operation_count);
             is_acknowledged = storage.store.prepare_to_open(storage.slot(SHARD)).await.is_ok()
                 && storage.append(SHARD, 0..3).await.is_ok();
             let storage = storage.crash_and_reopen(seed).recover().await;
 
-            let (slot, case) = (storage.slot(SHARD), format!("{operations} operations, seed {seed}"));
+            let (slot, case) = (storage.slot(SHARD), format!("{operation_count} operations, seed {seed}"));
             assert_eq!(slot.tombstone(), tombstone(!slot.is_deleted()), "{case}");
             if is_acknowledged {
                 assert_eq!(

@@ -7,10 +7,10 @@ use crate::render;
 use crate::store::{Change, Transaction};
 
 pub(super) fn create(_: String, mut fields: FormFields) -> Result<Operation, ApiError> {
-    let is_set = |text: &String| !text.is_empty();
-    let email = fields.take_email_or_unset("email")?.filter(is_set);
-    let name = fields.take_text_or_unset("name")?.filter(is_set);
-    let description = fields.take_text_or_unset("description")?.filter(is_set);
+    let is_non_empty = |text: &String| !text.is_empty();
+    let email = fields.take_email_or_unset("email")?.filter(is_non_empty);
+    let name = fields.take_text_or_unset("name")?.filter(is_non_empty);
+    let description = fields.take_text_or_unset("description")?.filter(is_non_empty);
     let metadata = fields.take_metadata()?.applied_to(&Metadata::new())?;
     fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
@@ -31,7 +31,7 @@ pub(super) fn retrieve(id: String, fields: FormFields) -> Result<Operation, ApiE
 }
 
 /// Checks that `id`, the value of a request's `customer` parameter, names an existing customer.
-pub(super) fn check_customer(txn: &Transaction<'_>, id: &str) -> Result<(), ApiError> {
+pub(super) fn check_customer_exists(txn: &Transaction<'_>, id: &str) -> Result<(), ApiError> {
     let customer = txn.store.customers.get(id);
     customer.map(|_| ()).ok_or_else(|| ApiError::resource_missing(400, "customer", id, "customer"))
 }

@@ -32,7 +32,7 @@ pub(super) fn list(_: String, mut fields: FormFields) -> Result<Operation, ApiEr
     fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
         let matches = |event: &Event| {
-            let is_delivered = txn.store.pending_webhooks(&event.id) == 0;
+            let is_delivered = txn.store.pending_webhook_count(&event.id) == 0;
             types.as_ref().is_none_or(|types| {
                 types.iter().any(|pattern| matches_event_type(pattern, &event.event_type))
             }) && delivery_success.is_none_or(|expected| expected == is_delivered)

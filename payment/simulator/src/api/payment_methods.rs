@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::customers::check_customer;
+use super::customers::check_customer_exists;
 use super::operation::{Operation, TargetIntent};
 use crate::card::{CardBehavior, PaymentMethod, TEST_CARD_EXPIRY, TestCard};
 use crate::form::FormFields;
@@ -32,7 +32,7 @@ pub(super) fn create(_: String, mut fields: FormFields) -> Result<Operation, Api
             return Err(card_error("exp_year", "invalid_expiry_year", message));
         }
         let (id, serial) = txn.next_id("pm");
-        let (created, card) = (txn.now_secs(), test_card.name.to_owned());
+        let (created, card) = (txn.now_secs(), test_card.payment_method_id.to_owned());
         txn.put_payment_method(PaymentMethod {
             id: id.clone(),
             serial,
@@ -67,11 +67,11 @@ pub(super) fn attach(id: String, mut fields: FormFields) -> Result<Operation, Ap
         let card = txn.store.find_test_card(&id);
         let card =
             card.ok_or_else(|| ApiError::resource_missing(404, "PaymentMethod", &id, "payment_method"))?;
-        check_customer(txn, &customer)?;
+        check_customer_exists(txn, &customer)?;
         check_attachable(card)?;
         let mut method = txn.store.payment_methods.get(&id).cloned().unwrap_or_else(|| {
             let ((id, serial), (exp_month, exp_year)) = (txn.next_id("pm"), TEST_CARD_EXPIRY);
-            let (created, card) = (txn.now_secs(), card.name.to_owned());
+            let (created, card) = (txn.now_secs(), card.payment_method_id.to_owned());
             PaymentMethod { id, serial, created, card, exp_month, exp_year, customer: None }
         });
         if method.customer.as_ref().is_some_and(|owner| *owner != customer) {
@@ -89,7 +89,7 @@ pub(super) fn attach(id: String, mut fields: FormFields) -> Result<Operation, Ap
 /// check, except `pm_card_chargeCustomerFail`.
 fn check_attachable(card: &TestCard) -> Result<(), ApiError> {
     match card.behavior {
-        CardBehavior::Declines(decline) if card.name != "pm_card_chargeCustomerFail" => {
+        CardBehavior::Declines(decline) if card.payment_method_id != "pm_card_chargeCustomerFail" => {
             let decline_code = Some(decline.decline_code.to_owned());
             let details = PaymentErrorDetails { decline_code, ..PaymentErrorDetails::default() };
             Err(ApiError::new(402, ErrorType::Card, decline.message)

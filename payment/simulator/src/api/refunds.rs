@@ -43,7 +43,7 @@ pub(super) fn create(_: String, mut fields: FormFields) -> Result<Operation, Api
             return Err(ApiError::invalid_request(message).with_code("charge_disputed"));
         }
         let amount = refund_amount(&charge, amount)?;
-        let (status, transition) = refund_outcome(txn, &charge);
+        let (status, transition) = refund_status_and_transition(txn, &charge);
         let (id, serial) = txn.next_id("re");
         let refund = Refund {
             id: id.clone(),
@@ -115,7 +115,10 @@ fn refund_amount(charge: &Charge, requested: Option<i64>) -> Result<i64, ApiErro
 
 /// Returns the initial status of a refund and its scheduled status change, if any. An injected fault takes
 /// precedence over the test card's behavior.
-fn refund_outcome(txn: &Transaction<'_>, charge: &Charge) -> (RefundStatus, Option<ScheduledTransition>) {
+fn refund_status_and_transition(
+    txn: &Transaction<'_>,
+    charge: &Charge,
+) -> (RefundStatus, Option<ScheduledTransition>) {
     let transition_after = |delay_ms: i64, status| {
         Some(ScheduledTransition { at: txn.context.now_ms.saturating_add(delay_ms), status })
     };

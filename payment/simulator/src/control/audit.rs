@@ -14,13 +14,13 @@ const PAGE_SIZE_MAX: i64 = 1_000;
 /// Returns the payment totals of the merchant account that made the request.
 pub(super) fn get_summary(
     provider: &SimulatedProvider,
-    account: usize,
+    account_index: usize,
     fields: FormFields,
 ) -> Result<Value, ApiError> {
     fields.reject_unknown()?;
     with_store(
         provider,
-        account,
+        account_index,
         |store| json!({ "account": store.id, "totals": audit::compute_totals(store) }),
     )
 }
@@ -28,11 +28,11 @@ pub(super) fn get_summary(
 /// Returns a page of payment intents, oldest first.
 pub(super) fn list_intents(
     provider: &SimulatedProvider,
-    account: usize,
+    account_index: usize,
     fields: FormFields,
 ) -> Result<Value, ApiError> {
     let (from, limit) = read_page_params(fields)?;
-    with_store(provider, account, |store| {
+    with_store(provider, account_index, |store| {
         let data = audit::audited_intents(store, from, limit);
         let next = from + data.len();
         json!({ "data": data, "next": (next < store.intents.rows().len()).then_some(next) })
@@ -42,11 +42,11 @@ pub(super) fn list_intents(
 /// Returns a page of idempotency keys, oldest first.
 pub(super) fn list_idempotency_keys(
     provider: &SimulatedProvider,
-    account: usize,
+    account_index: usize,
     fields: FormFields,
 ) -> Result<Value, ApiError> {
     let (from, limit) = read_page_params(fields)?;
-    with_store(provider, account, |store| {
+    with_store(provider, account_index, |store| {
         let mut rows = audit::audited_keys(store).skip(from);
         let data: Vec<_> = rows.by_ref().take(limit).collect();
         let next = from + data.len();
@@ -63,11 +63,11 @@ fn read_page_params(mut fields: FormFields) -> Result<(usize, usize), ApiError> 
 
 fn with_store(
     provider: &SimulatedProvider,
-    account: usize,
+    account_index: usize,
     render: impl FnOnce(&AccountStore) -> Value,
 ) -> Result<Value, ApiError> {
     let now = provider.clock.now_ms();
     let mut state = provider.lock_state();
     provider.fire_due_timers(&mut state, now);
-    Ok(state.stores.get(account).map(render).unwrap_or_default())
+    Ok(state.stores.get(account_index).map(render).unwrap_or_default())
 }

@@ -25,8 +25,8 @@ const DISPUTE_REASONS: &[&str] = &[
 /// Disputes the captured charge of an intent. A bank can do so even after a refund or an earlier dispute.
 pub(super) fn open(
     provider: &SimulatedProvider,
-    account: usize,
-    id: &str,
+    account_index: usize,
+    intent_id: &str,
     mut fields: FormFields,
 ) -> Result<Value, ApiError> {
     let amount = fields.take_integer_at_least("amount", 1)?;
@@ -35,16 +35,17 @@ pub(super) fn open(
     fields.reject_unknown()?;
     let grounds = DisputeGrounds { reason: reason.as_deref().unwrap_or("fraudulent"), is_inquiry };
     let context = provider.internal_context(provider.clock.now_ms());
-    provider.transact(&mut provider.lock_state(), account, &context, |txn| {
+    provider.transact(&mut provider.lock_state(), account_index, &context, |txn| {
         if txn.is_ledger_full() {
             return Err(ApiError::ledger_full());
         }
-        let intent = txn.store.intents.get(id);
-        let intent = intent.ok_or_else(|| ApiError::resource_missing(404, "payment_intent", id, "intent"))?;
+        let intent = txn.store.intents.get(intent_id);
+        let intent =
+            intent.ok_or_else(|| ApiError::resource_missing(404, "payment_intent", intent_id, "intent"))?;
         let Some(mut charge) = txn.store.latest_charge(intent).filter(|charge| charge.captured).cloned()
         else {
             return Err(ApiError::invalid_request(format!(
-                "{id} has no captured charge to dispute; capture it first."
+                "{intent_id} has no captured charge to dispute; capture it first."
             )));
         };
         let captured = charge.amount_captured;

@@ -49,16 +49,18 @@ fn dispatch(
         if request.method == Method::POST { &request.body[..] } else { request.query.as_bytes() };
     let fields = FormFields::new(DecodedForm::decode(encoded_params)?.params);
     let segments: Vec<&str> = subpath.split('/').collect();
-    let account = caller.account_index;
+    let account_index = caller.account_index;
     match (request.method.as_str(), segments.as_slice()) {
-        ("GET", ["audit"]) => audit::get_summary(provider, account, fields),
-        ("GET", ["audit", "intents"]) => audit::list_intents(provider, account, fields),
-        ("GET", ["audit", "keys"]) => audit::list_idempotency_keys(provider, account, fields),
+        ("GET", ["audit"]) => audit::get_summary(provider, account_index, fields),
+        ("GET", ["audit", "intents"]) => audit::list_intents(provider, account_index, fields),
+        ("GET", ["audit", "keys"]) => audit::list_idempotency_keys(provider, account_index, fields),
         ("GET", ["faults"]) => admin::fault_counts(provider, fields),
         ("GET", ["clock"]) => admin::get_clock(provider, fields),
         ("POST", ["clock", "advance"]) => admin::advance_clock(provider, fields),
-        ("POST", ["webhook_endpoints", id, "roll"]) => admin::roll_secret(provider, account, id, fields),
-        ("POST", ["payment_intents", id, "dispute"]) => dispute::open(provider, account, id, fields),
+        ("POST", ["webhook_endpoints", id, "roll"]) => {
+            admin::roll_secret(provider, account_index, id, fields)
+        }
+        ("POST", ["payment_intents", id, "dispute"]) => dispute::open(provider, account_index, id, fields),
         _ => Err(ApiError { status: 404, ..ApiError::invalid_request("Unknown simulator endpoint.") }),
     }
 }

@@ -29,8 +29,8 @@ fn respond(
     request: &IncomingRequest,
     subpath: &str,
 ) -> Result<ApiResponse, ApiError> {
-    let (account, id) = subpath.split_once('/').ok_or_else(not_found_error)?;
-    let account =
+    let (account, intent_id) = subpath.split_once('/').ok_or_else(not_found_error)?;
+    let account_index =
         provider.accounts.iter().position(|candidate| candidate.id == account).ok_or_else(not_found_error)?;
     let token =
         FormFields::new(DecodedForm::decode(request.query.as_bytes())?.params).take_required_text("token")?;
@@ -55,11 +55,11 @@ fn respond(
     let context = provider.internal_context(now);
     let mut state = provider.lock_state();
     provider.fire_due_timers(&mut state, now);
-    provider.transact(&mut state, account, &context, |txn| {
+    provider.transact(&mut state, account_index, &context, |txn| {
         let intent = txn
             .store
             .intents
-            .get(id)
+            .get(intent_id)
             .filter(|intent| awaits_authentication(intent, &token))
             .cloned()
             .ok_or_else(not_found_error)?;

@@ -39,7 +39,7 @@ pub(crate) enum RequestFault {
 impl RequestFault {
     /// Returns whether the fault affects only the connection. Such a fault also applies when a stored
     /// response is replayed for a repeated idempotency key.
-    pub(super) fn is_transport(&self) -> bool {
+    pub(super) fn is_transport_fault(&self) -> bool {
         matches!(
             self,
             RequestFault::ResetBefore
@@ -62,7 +62,7 @@ pub(crate) enum OutcomeOverride {
     /// The refund starts as `initial` and changes to `eventual` after `delay_ms`.
     Refund { initial: RefundStatus, eventual: RefundStatus, delay_ms: i64 },
     /// The authorization expires after this many seconds.
-    HoldExpiry(i64),
+    AuthorizationExpiry(i64),
 }
 
 /// A fault injected into the delivery of one event to one endpoint.

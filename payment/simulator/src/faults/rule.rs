@@ -103,9 +103,9 @@ impl FaultRule {
         if should_skip {
             return false;
         }
-        if let (Some(times), Some(order)) = (conditions.fires_per_intent_max, intent_number) {
-            let fired = self.fire_count_by_intent.entry(order).or_default();
-            if *fired >= times {
+        if let (Some(fires_max), Some(intent)) = (conditions.fires_per_intent_max, intent_number) {
+            let fired = self.fire_count_by_intent.entry(intent).or_default();
+            if *fired >= fires_max {
                 return false;
             }
             *fired += 1;
@@ -120,14 +120,14 @@ impl FaultRule {
             && conditions.intent_number.is_none_or(|expected| intent_number == Some(expected))
             && conditions
                 .every_nth_intent
-                .is_none_or(|every| intent_number.is_some_and(|order| order.is_multiple_of(every)))
+                .is_none_or(|every| intent_number.is_some_and(|number| number.is_multiple_of(every)))
     }
 
     fn matches_request(&self, request: &RequestInfo, fault: &RequestFault) -> bool {
         self.matches_account_and_intent(&request.account, request.intent_number)
-            && (!request.is_replay || fault.is_transport())
-            && self.conditions.call_kind.is_none_or(|step| {
-                step == request.call_kind || step == ApiCallKind::Confirm && request.also_confirms
+            && (!request.is_replay || fault.is_transport_fault())
+            && self.conditions.call_kind.is_none_or(|call_kind| {
+                call_kind == request.call_kind || call_kind == ApiCallKind::Confirm && request.also_confirms
             })
     }
 
@@ -180,9 +180,10 @@ impl FaultInjector {
 
 /// Returns a uniform value in `0.0..1.0` that depends only on the arguments. It uses the SplitMix64 mixing
 /// function.
-fn uniform_sample(seed: u64, rule: u64, sample: u64) -> f64 {
-    let mut bits =
-        seed ^ rule.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ sample.wrapping_mul(0xD1B5_4A32_D192_ED03);
+fn uniform_sample(seed: u64, rule_number: u64, sample_number: u64) -> f64 {
+    let mut bits = seed
+        ^ rule_number.wrapping_mul(0x9E37_79B9_7F4A_7C15)
+        ^ sample_number.wrapping_mul(0xD1B5_4A32_D192_ED03);
     for _ in 0..2 {
         bits = bits.wrapping_add(0x9E37_79B9_7F4A_7C15);
         bits = (bits ^ (bits >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);

@@ -123,7 +123,7 @@ impl RawRule {
             "error_after" => RequestFault::ErrorAfter(self.take_should_retry()?),
             "decline" => RequestFault::Override(OutcomeOverride::Decline(self.take_decline()?)),
             "authenticate" => RequestFault::Override(OutcomeOverride::Authenticate),
-            "hold_ends" => RequestFault::Override(OutcomeOverride::HoldExpiry(self.take_seconds()?)),
+            "hold_ends" => RequestFault::Override(OutcomeOverride::AuthorizationExpiry(self.take_seconds()?)),
             "refund_fails" => self.take_refund_fault(RefundStatus::Succeeded, RefundStatus::Failed)?,
             "refund_pends" => self.take_refund_fault(RefundStatus::Pending, RefundStatus::Succeeded)?,
             "refund_pends_then_fails" => {
@@ -289,24 +289,24 @@ impl RawRule {
 /// Returns the only kind of API call that `outcome` can apply to.
 fn call_kind_for_outcome(outcome: &OutcomeOverride) -> ApiCallKind {
     match outcome {
-        OutcomeOverride::Decline(_) | OutcomeOverride::Authenticate | OutcomeOverride::HoldExpiry(_) => {
-            ApiCallKind::Confirm
-        }
+        OutcomeOverride::Decline(_)
+        | OutcomeOverride::Authenticate
+        | OutcomeOverride::AuthorizationExpiry(_) => ApiCallKind::Confirm,
         OutcomeOverride::Refund { .. } => ApiCallKind::Refund,
     }
 }
 
 fn parse_call_kind(step_name: &str, fault: &RequestFault) -> Result<ApiCallKind, String> {
-    let known_step = ApiCallKind::ALL.iter().find(|(name, _)| *name == step_name).map(|(_, step)| *step);
-    let Some(step) = known_step else {
+    let known_call_kind = ApiCallKind::ALL.iter().find(|(name, _)| *name == step_name).map(|(_, step)| *step);
+    let Some(call_kind) = known_call_kind else {
         let names: Vec<&str> = ApiCallKind::ALL.iter().map(|(name, _)| *name).collect();
         return Err(format!("`step` must be one of {}", names.join(", ")));
     };
     match fault {
-        RequestFault::Override(outcome) if call_kind_for_outcome(outcome) != step => {
+        RequestFault::Override(outcome) if call_kind_for_outcome(outcome) != call_kind => {
             Err(format!("this kind does not apply to step {step_name:?}"))
         }
-        _ => Ok(step),
+        _ => Ok(call_kind),
     }
 }
 

@@ -6,10 +6,10 @@
 //! any earlier frame is corrupt.
 
 mod error;
-mod file;
 mod frame;
+mod ledger_file;
 mod writer;
 
 pub use error::LedgerError;
-pub(crate) use file::open;
+pub(crate) use ledger_file::open;
 pub(crate) use writer::Ledger;

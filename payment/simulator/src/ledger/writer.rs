@@ -51,10 +51,10 @@ pub(crate) struct Ledger {
 }
 
 impl Ledger {
-    pub(super) fn start(file: File, next_frame: u64, path: PathBuf) -> io::Result<Ledger> {
+    pub(super) fn start(file: File, next_frame_number: u64, path: PathBuf) -> io::Result<Ledger> {
         let queue = Arc::new(WriteQueue::default());
         let (durable_tx, durable_count) = watch::channel(Some(0));
-        let writer = Writer { file, next_frame, path, queue: Arc::clone(&queue), durable_tx };
+        let writer = Writer { file, next_frame_number, path, queue: Arc::clone(&queue), durable_tx };
         let thread =
             std::thread::Builder::new().name("simulator-ledger".into()).spawn(move || writer.run())?;
         Ok(Ledger { queue: Some(queue), durable_count, thread: Mutex::new(Some(thread)) })
@@ -110,7 +110,7 @@ impl Drop for Ledger {
 
 struct Writer {
     file: File,
-    next_frame: u64,
+    next_frame_number: u64,
     path: PathBuf,
     queue: Arc<WriteQueue>,
     durable_tx: watch::Sender<Option<u64>>,
@@ -121,8 +121,8 @@ impl Writer {
         let mut frame = Vec::new();
         while let Some((lines, last_entry)) = self.next_batch() {
             for payload in split_payloads(&lines) {
-                frame::encode(self.next_frame, payload, &mut frame);
-                self.next_frame += 1;
+                frame::encode(self.next_frame_number, payload, &mut frame);
+                self.next_frame_number += 1;
                 // Sync each frame before writing the next, because recovery assumes that only the last frame
                 // can be torn.
                 let write_result = self.file.write_all(&frame).and_then(|()| self.file.sync_data());

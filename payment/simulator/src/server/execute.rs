@@ -37,7 +37,9 @@ struct InFlightGuard {
 impl Drop for InFlightGuard {
     fn drop(&mut self) {
         let mut state = self.provider.lock_state();
-        self.intent_number.iter().for_each(|&order| state.counters.intent_numbers.release(order));
+        self.intent_number
+            .iter()
+            .for_each(|&intent_number| state.counters.intent_numbers.release(intent_number));
         if let (Some(key), Some(store)) = (&self.idempotency_key, state.stores.get_mut(self.account_index)) {
             store.idempotency_keys.release(key);
         }
@@ -88,12 +90,12 @@ pub(super) fn admit(
 
 fn select_fault(
     state: &mut ProviderState,
-    account: usize,
+    account_index: usize,
     parsed: &ParsedRequest,
     reserved_intent_number: Option<u64>,
     replay: Option<&StoredResponse>,
 ) -> Option<RequestFault> {
-    let store = state.stores.get(account)?;
+    let store = state.stores.get(account_index)?;
     let target = &parsed.operation.target;
     let intent_number = reserved_intent_number.or_else(|| find_intent_number(store, target, replay));
     let also_confirms = *target == TargetIntent::New { also_confirms: true };
@@ -138,8 +140,8 @@ pub(super) fn execute(
     admitted: AdmittedRequest,
     meta: &RequestMeta,
 ) -> (StoredResponse, u64) {
-    if let Some(record) = admitted.response_to_replay {
-        return (record, provider.ledger.last_appended());
+    if let Some(response) = admitted.response_to_replay {
+        return (response, provider.ledger.last_appended());
     }
     let AdmittedRequest { operation, in_flight, path, params_digest, fault, .. } = admitted;
     let now = provider.clock.now_ms();
@@ -155,12 +157,12 @@ pub(super) fn execute(
     };
     let mut state = provider.lock_state();
     provider.fire_due_timers(&mut state, now);
-    let record = provider.transact(&mut state, in_flight.account_index, &context, |txn| {
+    let response = provider.transact(&mut state, in_flight.account_index, &context, |txn| {
         let (status, body, should_retry) = match run_operation(txn, operation, fault.as_ref()) {
             Ok(value) => (200, value, None),
             Err(error) => (error.status, error.body(), error.should_retry),
         };
-        let record = StoredResponse {
+        let response = StoredResponse {
             key: in_flight.idempotency_key.clone().unwrap_or_default(),
             path,
             digest: params_digest,
@@ -171,15 +173,15 @@ pub(super) fn execute(
             at: now,
         };
         if in_flight.idempotency_key.is_some() {
-            txn.put(Change::Key(Box::new(record.clone())));
+            txn.put(Change::Key(Box::new(response.clone())));
         }
-        record
+        response
     });
     let entry_number = provider.ledger.last_appended();
     drop(state);
     // The guard locks the state on drop, so the lock must be released first.
     drop(in_flight);
-    (record, entry_number)
+    (response, entry_number)
 }
 
 /// Runs the operation. An injected fault can cause a 500 error, either instead of the operation or after it.

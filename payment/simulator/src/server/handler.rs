@@ -64,7 +64,7 @@ async fn execute_with_fault(
         _ => {}
     }
     let is_replay = admitted.response_to_replay.is_some();
-    let (record, entry_number) = execute(provider, admitted, meta);
+    let (stored_response, entry_number) = execute(provider, admitted, meta);
     // After a write failure the change may or may not be on disk, so report neither success nor failure.
     if provider.ledger.wait_durable(entry_number).await.is_err() {
         return Reply::ResetConnection;
@@ -80,7 +80,7 @@ async fn execute_with_fault(
         }
         _ => {}
     }
-    meta.reply_from_stored_response(&record, is_replay)
+    meta.reply_from_stored_response(&stored_response, is_replay)
 }
 
 /// Sleeps for `duration`. Returns `false` if the provider stops first.

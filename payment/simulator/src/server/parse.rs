@@ -32,14 +32,14 @@ pub(super) fn parse_request(
 ) -> Result<ParsedRequest, ApiError> {
     let caller = authenticate(&provider.accounts, &request.headers)?;
     let (route, id) = api::find_route(&request.method, &request.path)?;
-    let parse = match caller.key_kind {
+    let parse_operation = match caller.key_kind {
         ApiKeyKind::Secret => route.parse,
         ApiKeyKind::Publishable => route.parse_publishable.ok_or_else(ApiError::secret_key_required)?,
     };
     provider.lock_state().rate_limiter.admit(caller.account_index, route.method_and_path, Instant::now())?;
     let idempotency_key = read_idempotency_key(request)?;
     let form = decode_form(request)?;
-    let operation = parse(id.to_owned(), FormFields::with_version(version, form.params))?;
+    let operation = parse_operation(id.to_owned(), FormFields::with_version(version, form.params))?;
     Ok(ParsedRequest { caller, route, operation, idempotency_key, params_digest: form.digest })
 }
 

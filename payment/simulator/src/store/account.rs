@@ -35,7 +35,7 @@ pub(crate) struct AccountStore {
     pub(crate) idempotency_keys: IdempotencyKeys,
     pub(crate) pending_deliveries: HashMap<u64, PendingDelivery>,
     /// Number of pending webhook deliveries per event id.
-    pending_by_event: HashMap<String, u64>,
+    pending_count_by_event: HashMap<String, u64>,
     /// Timers, ordered by due time. An entry is ignored if its object no longer has that due time.
     pub(crate) timers: BTreeSet<(i64, Timer)>,
     /// Due time and serial number of each pending webhook delivery that is not in flight. Entries can be
@@ -83,8 +83,10 @@ impl AccountStore {
 
     /// Returns the test card behind a payment method id: either a card that this account tokenized or a
     /// built-in test card.
-    pub(crate) fn find_test_card(&self, method: &str) -> Option<&'static TestCard> {
-        TestCard::by_name(self.payment_methods.get(method).map_or(method, |stored| &stored.card))
+    pub(crate) fn find_test_card(&self, payment_method_id: &str) -> Option<&'static TestCard> {
+        TestCard::by_payment_method_id(
+            self.payment_methods.get(payment_method_id).map_or(payment_method_id, |stored| &stored.card),
+        )
     }
 
     pub(crate) fn latest_charge(&self, intent: &Intent) -> Option<&Charge> {
@@ -96,8 +98,8 @@ impl AccountStore {
         charge.disputes.iter().filter_map(|id| self.disputes.get(id))
     }
 
-    pub(crate) fn pending_webhooks(&self, event: &str) -> u64 {
-        self.pending_by_event.get(event).copied().unwrap_or(0)
+    pub(crate) fn pending_webhook_count(&self, event: &str) -> u64 {
+        self.pending_count_by_event.get(event).copied().unwrap_or(0)
     }
 
     /// Returns when the intent's authorization expires, in milliseconds, if it is awaiting capture.
@@ -111,16 +113,16 @@ impl AccountStore {
         self.delivery_queue.insert((delivery.due, delivery.serial));
         let event = delivery.event.clone();
         if self.pending_deliveries.insert(delivery.serial, delivery).is_none() {
-            *self.pending_by_event.entry(event).or_default() += 1;
+            *self.pending_count_by_event.entry(event).or_default() += 1;
         }
     }
 
     fn remove_delivery(&mut self, serial: u64) {
         let Some(delivery) = self.pending_deliveries.remove(&serial) else { return };
-        if let Some(pending) = self.pending_by_event.get_mut(&delivery.event) {
+        if let Some(pending) = self.pending_count_by_event.get_mut(&delivery.event) {
             *pending -= 1;
             if *pending == 0 {
-                self.pending_by_event.remove(&delivery.event);
+                self.pending_count_by_event.remove(&delivery.event);
             }
         }
     }

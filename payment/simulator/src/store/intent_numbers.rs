@@ -22,7 +22,7 @@ impl IntentNumberAllocator {
     }
 
     /// Returns the highest number ever reserved.
-    pub(crate) fn last(&self) -> u64 {
+    pub(crate) fn highest_reserved(&self) -> u64 {
         self.last
     }
 
@@ -60,6 +60,6 @@ mod tests {
         allocator.assign(7);
         [6, 7].into_iter().for_each(|number| allocator.release(number));
         assert_eq!([allocator.reserve(), allocator.reserve()], [6, 8]);
-        assert_eq!(allocator.last(), 8);
+        assert_eq!(allocator.highest_reserved(), 8);
     }
 }

@@ -13,7 +13,7 @@ use crate::version::API_VERSION;
 /// that an unresponsive endpoint cannot exhaust memory.
 const PENDING_DELIVERIES_MAX: usize = 100_000;
 /// Maximum number of objects in a ledger, so that the state fits in memory.
-const SERIAL_MAX: u64 = 20_000_000;
+const LEDGER_OBJECTS_MAX: u64 = 20_000_000;
 
 /// Counters shared by all accounts.
 #[derive(Clone, Debug, Default)]
@@ -73,7 +73,7 @@ impl<'a> Transaction<'a> {
 
     /// Returns whether the ledger has reached its maximum number of objects.
     pub(crate) fn is_ledger_full(&self) -> bool {
-        self.counters.last_serial >= SERIAL_MAX
+        self.counters.last_serial >= LEDGER_OBJECTS_MAX
     }
 
     /// Marks the sequence number that was reserved for the new intent as used, and returns it.
@@ -172,7 +172,7 @@ impl<'a> Transaction<'a> {
             account: self.store.id.clone(),
             at: self.context.now_ms,
             serial: self.counters.last_serial,
-            orders: self.counters.intent_numbers.last(),
+            orders: self.counters.intent_numbers.highest_reserved(),
             changes: self.changes,
         })
     }

@@ -50,15 +50,15 @@ fn collect_due_deliveries(
     let mut state = provider.lock_state();
     provider.fire_due_timers(&mut state, now);
     let mut requests = Vec::new();
-    for account in 0..state.stores.len() {
+    for account_index in 0..state.stores.len() {
         while requests.len() < capacity {
-            let Some(delivery) = pop_due_delivery(&mut state, account, now) else { break };
-            let prepared = state.stores.get(account).and_then(|store| {
-                WebhookRequest::prepare(account, store, &provider.base_url, &delivery, now)
+            let Some(delivery) = pop_due_delivery(&mut state, account_index, now) else { break };
+            let prepared = state.stores.get(account_index).and_then(|store| {
+                WebhookRequest::prepare(account_index, store, &provider.base_url, &delivery, now)
             });
             match prepared {
                 Some(request) => requests.push(request),
-                None => remove_delivery(provider, &mut state, account, delivery.serial, now),
+                None => remove_delivery(provider, &mut state, account_index, delivery.serial, now),
             }
         }
     }
@@ -69,8 +69,8 @@ fn collect_due_deliveries(
 
 /// Removes and returns an account's next due delivery. Skips queue entries whose delivery has ended or was
 /// rescheduled.
-fn pop_due_delivery(state: &mut ProviderState, account: usize, now: i64) -> Option<PendingDelivery> {
-    let store = state.stores.get_mut(account)?;
+fn pop_due_delivery(state: &mut ProviderState, account_index: usize, now: i64) -> Option<PendingDelivery> {
+    let store = state.stores.get_mut(account_index)?;
     while store.delivery_queue.first().is_some_and(|(due_at, _)| *due_at <= now) {
         let (due_at, serial) = store.delivery_queue.pop_first()?;
         if let Some(delivery) =
@@ -90,7 +90,7 @@ fn next_due_time(state: &ProviderState) -> Option<i64> {
 }
 
 fn record_attempt(provider: &SimulatedProvider, request: WebhookRequest, is_acknowledged: bool) {
-    let WebhookRequest { account, mut delivery, .. } = request;
+    let WebhookRequest { account_index, mut delivery, .. } = request;
     let now = provider.clock.now_ms();
     let mut state = provider.lock_state();
     delivery.failures += 1;
@@ -101,27 +101,33 @@ fn record_attempt(provider: &SimulatedProvider, request: WebhookRequest, is_ackn
         Some(retry_at) => {
             delivery.due = retry_at;
             let context = provider.internal_context(now);
-            provider.transact(&mut state, account, &context, |txn| txn.put(Change::Delivery(delivery)));
+            provider.transact(&mut state, account_index, &context, |txn| txn.put(Change::Delivery(delivery)));
         }
-        None => remove_delivery(provider, &mut state, account, delivery.serial, now),
+        None => remove_delivery(provider, &mut state, account_index, delivery.serial, now),
     }
 }
 
 fn remove_delivery(
     provider: &SimulatedProvider,
     state: &mut ProviderState,
-    account: usize,
+    account_index: usize,
     serial: u64,
     now: i64,
 ) {
     let context = provider.internal_context(now);
-    provider.transact(state, account, &context, |txn| txn.put(Change::Delivered(serial)));
+    provider.transact(state, account_index, &context, |txn| txn.put(Change::Delivered(serial)));
 }
 
 /// Returns the time of the next attempt in milliseconds, or `None` to give up. The delay doubles after each
 /// failure.
-fn next_attempt_at(options: &WebhookOptions, first_attempt_at: i64, failures: u32, now: i64) -> Option<i64> {
-    let delay = options.first_retry_delay.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1)));
+fn next_attempt_at(
+    options: &WebhookOptions,
+    first_attempt_at: i64,
+    failure_count: u32,
+    now: i64,
+) -> Option<i64> {
+    let delay =
+        options.first_retry_delay.saturating_mul(2_u32.saturating_pow(failure_count.saturating_sub(1)));
     let retry_at = now.saturating_add(capped_millis(delay));
     (retry_at - first_attempt_at <= capped_millis(options.give_up_after)).then_some(retry_at)
 }
@@ -131,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn delay_doubles_for_up_to_three_days() {
+    fn retry_delay_doubles_for_up_to_three_days() {
         let (mut now, mut failures) = (0, 1);
         while let Some(retry_at) = next_attempt_at(&WebhookOptions::default(), 0, failures, now) {
             assert_eq!(retry_at - now, 10_000 << (failures - 1));

@@ -42,7 +42,7 @@ fn root_certificates(ca_file: Option<&Path>) -> Result<RootCertStore, Error> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     let Some(path) = ca_file else { return Ok(roots) };
-    let ca_error = |reason: String| Error::Ca { path: path.to_owned(), reason };
+    let ca_error = |reason: String| Error::LoadCaCertificates { path: path.to_owned(), reason };
     for certificate in CertificateDer::pem_file_iter(path).map_err(|error| ca_error(error.to_string()))? {
         let certificate = certificate.map_err(|error| ca_error(error.to_string()))?;
         roots.add(certificate).map_err(|error| ca_error(error.to_string()))?;
@@ -53,7 +53,7 @@ fn root_certificates(ca_file: Option<&Path>) -> Result<RootCertStore, Error> {
 /// The signed HTTP request for one webhook delivery.
 #[derive(Debug)]
 pub(super) struct WebhookRequest {
-    pub(super) account: usize,
+    pub(super) account_index: usize,
     pub(super) delivery: PendingDelivery,
     url: String,
     body: String,
@@ -64,7 +64,7 @@ impl WebhookRequest {
     /// Renders and signs a delivery. Returns `None` if its endpoint is deleted, disabled or no longer
     /// subscribed.
     pub(super) fn prepare(
-        account: usize,
+        account_index: usize,
         store: &AccountStore,
         base_url: &str,
         delivery: &PendingDelivery,
@@ -84,7 +84,7 @@ impl WebhookRequest {
         let signature =
             signature_header(&endpoint.valid_secrets(now), system_time_ms().div_euclid(1_000), &body);
         Some(WebhookRequest {
-            account,
+            account_index,
             delivery: delivery.clone(),
             url: endpoint.url.clone(),
             body,

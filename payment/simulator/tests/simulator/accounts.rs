@@ -3,7 +3,7 @@
 use crate::fixture::{INTENT_PARAMS, SimulatorFixture, authorize};
 
 #[tokio::test]
-async fn rejects_missing_or_invalid_key() {
+async fn request_with_missing_or_invalid_api_key_is_rejected() {
     let fixture = SimulatorFixture::new().await;
     let anonymous = fixture.client_with_key("").get("/v1/events").await.assert_status(401);
     assert_eq!(anonymous.str_at("/error/type"), "invalid_request_error");

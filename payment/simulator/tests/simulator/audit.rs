@@ -5,7 +5,7 @@ use simulator::{IntentStatus, RefundStatus};
 use crate::fixture::{SimulatorFixture, authorize, authorize_and_capture};
 
 #[tokio::test]
-async fn audit_reports_intents_refunds_and_keys() {
+async fn audit_reports_intents_refunds_and_idempotency_keys() {
     let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let id = authorize_and_capture(&client, "pm_card_visa").await;
@@ -40,14 +40,18 @@ async fn audit_reports_intents_refunds_and_keys() {
 }
 
 #[tokio::test]
-async fn clock_advances_over_http() {
+async fn only_a_simulated_clock_can_be_advanced_over_http() {
     let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let before = client.get_ok("/_simulator/clock").await.int_at("/now_ms");
     let after = client.post_ok("/_simulator/clock/advance", &[("seconds", "90")]).await;
     assert_eq!(after.int_at("/now_ms"), before + 90_000);
     client.post("/_simulator/clock/advance", &[("seconds", "0")]).await.assert_status(400);
-    let real_clock =
+    let real_clock_fixture =
         SimulatorFixture::with_options(|options| options.clock = simulator::ClockMode::Real).await;
-    real_clock.client().post("/_simulator/clock/advance", &[("seconds", "90")]).await.assert_status(400);
+    real_clock_fixture
+        .client()
+        .post("/_simulator/clock/advance", &[("seconds", "90")])
+        .await
+        .assert_status(400);
 }

@@ -85,7 +85,7 @@ async fn card_declines_after_authentication() {
 }
 
 #[tokio::test]
-async fn declines_when_authentication_is_not_possible() {
+async fn payment_is_declined_when_authentication_is_not_possible() {
     let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     for name in ["off_session", "error_on_requires_action"] {

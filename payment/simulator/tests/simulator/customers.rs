@@ -8,7 +8,7 @@ async fn attach_card(client: &TestClient, card: &str, customer: &str) -> TestRes
 }
 
 #[tokio::test]
-async fn saved_card_pays_for_its_customer() {
+async fn customer_can_pay_with_saved_card() {
     let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let customer = client.post_ok("/v1/customers", &[("email", "ann@shop.test")]).await.id();
@@ -34,10 +34,12 @@ async fn saved_card_is_refused_without_its_customer() {
     let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let owner = client.post_ok("/v1/customers", &[]).await.id();
-    let other = client.post_ok("/v1/customers", &[]).await.id();
+    let other_customer = client.post_ok("/v1/customers", &[]).await.id();
     let card = attach_card(&client, "pm_card_visa", &owner).await.id();
     let method = [("payment_method", card.as_str())];
-    for (customer, param) in [(&[("customer", other.as_str())][..], "payment_method"), (&[], "source")] {
+    for (customer, param) in
+        [(&[("customer", other_customer.as_str())][..], "payment_method"), (&[], "source")]
+    {
         let refused = create_intent(&client, &[customer, &method].concat()).await.assert_status(400);
         assert_eq!(refused.str_at("/error/param"), param);
         let id = create_intent(&client, customer).await.id();
@@ -46,7 +48,7 @@ async fn saved_card_is_refused_without_its_customer() {
         assert_eq!(refused.str_at("/error/param"), param);
         assert_eq!(refused.str_at("/error/payment_intent/status"), "requires_payment_method");
     }
-    attach_card(&client, &card, &other).await.assert_status(400);
+    attach_card(&client, &card, &other_customer).await.assert_status(400);
     attach_card(&client, &card, &owner).await.assert_status(200);
 }
 

@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 use simulator::Account;
 
-use crate::fixture::{START_MS, SimulatorFixture, authorize, authorize_and_capture, event_types};
+use crate::fixture::{CLOCK_START_MS, SimulatorFixture, authorize, authorize_and_capture, event_types};
 
 #[tokio::test]
 async fn refund_events_name_the_intent() {
@@ -14,7 +14,7 @@ async fn refund_events_name_the_intent() {
     fixture.advance_secs(1);
     client.post_ok("/v1/refunds", &[("payment_intent", &id), ("amount", "500")]).await;
     fixture.advance_secs(5);
-    let since = format!("created[gte]={}", START_MS / 1_000 + 1);
+    let since = format!("created[gte]={}", CLOCK_START_MS / 1_000 + 1);
     assert_eq!(
         event_types(&client, &since).await,
         ["refund.created", "charge.refunded", "charge.refund.updated", "refund.updated", "refund.failed"]
@@ -42,7 +42,7 @@ async fn partial_capture_and_cancel_create_no_refund() {
         .await;
     client.post_ok(&format!("/v1/payment_intents/{canceled}/cancel"), &[]).await;
     assert_eq!(
-        event_types(&client, &format!("created[gt]={}", START_MS / 1_000)).await,
+        event_types(&client, &format!("created[gt]={}", CLOCK_START_MS / 1_000)).await,
         ["charge.captured", "payment_intent.succeeded", "payment_intent.canceled"]
     );
     assert_eq!(client.get_ok("/v1/refunds").await.body["data"], json!([]));
@@ -57,7 +57,7 @@ async fn partial_capture_and_cancel_create_no_refund() {
 }
 
 #[tokio::test]
-async fn dropped_events_are_listed_for_thirty_days() {
+async fn events_with_dropped_webhooks_are_listed_for_thirty_days() {
     let fixture = SimulatorFixture::with_faults("[[fault]]\nkind = 'webhook_drop'").await;
     fixture
         .simulator

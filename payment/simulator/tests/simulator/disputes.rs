@@ -4,7 +4,7 @@ use serde_json::json;
 use simulator::DisputeStatus;
 
 use crate::client::{TestClient, TestResponse};
-use crate::fixture::{START_MS, SimulatorFixture, authorize, authorize_and_capture, event_types};
+use crate::fixture::{CLOCK_START_MS, SimulatorFixture, authorize, authorize_and_capture, event_types};
 
 /// Disputes the charge of the PaymentIntent `intent`, as the buyer's bank would.
 async fn open_dispute(client: &TestClient, intent: &str, form: &[(&str, &str)]) -> TestResponse {
@@ -16,7 +16,7 @@ async fn create_refund(client: &TestClient, intent: &str) -> TestResponse {
 }
 
 #[tokio::test]
-async fn test_cards_are_disputed_on_capture() {
+async fn capturing_a_dispute_test_card_opens_a_dispute() {
     let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     for (card, count, status, reason) in [
@@ -26,22 +26,22 @@ async fn test_cards_are_disputed_on_capture() {
         ("pm_card_createMultipleDisputes", 2, "needs_response", "product_not_received"),
     ] {
         let id = authorize(&client, card).await.id();
-        let list = format!("/v1/disputes?payment_intent={id}&limit=100&expand[]=data.charge");
-        assert_eq!(client.get_ok(&list).await.body["data"], json!([]));
+        let list_path = format!("/v1/disputes?payment_intent={id}&limit=100&expand[]=data.charge");
+        assert_eq!(client.get_ok(&list_path).await.body["data"], json!([]));
         client.post_ok(&format!("/v1/payment_intents/{id}/capture"), &[("amount_to_capture", "1500")]).await;
-        let listed = client.get_ok(&list).await;
+        let listed = client.get_ok(&list_path).await;
         assert_eq!(listed.body["data"].as_array().map(Vec::len), Some(count), "{card}");
         assert_eq!((listed.str_at("/data/0/status"), listed.str_at("/data/0/reason")), (status, reason));
         assert_eq!((listed.int_at("/data/0/amount"), listed.str_at("/data/0/currency")), (1500, "usd"));
         assert_eq!(listed.str_at("/data/0/payment_intent"), id);
-        assert_eq!(listed.int_at("/data/0/evidence_details/due_by"), START_MS / 1_000 + 9 * 86_400 - 1);
+        assert_eq!(listed.int_at("/data/0/evidence_details/due_by"), CLOCK_START_MS / 1_000 + 9 * 86_400 - 1);
         assert_eq!(listed.body["data"][0]["charge"]["disputed"], true);
     }
 }
 
 #[tokio::test]
-async fn evidence_decides_status_events_and_refunds() {
-    for (inquiry, evidence, status, is_refundable, events) in [
+async fn submitted_evidence_determines_dispute_outcome() {
+    for (is_inquiry, evidence, status, is_refundable, events) in [
         ("false", "winning_evidence", "won", true, "created funds_withdrawn updated funds_reinstated closed"),
         ("false", "losing_evidence", "lost", false, "created funds_withdrawn updated closed"),
         ("false", "It was delivered.", "under_review", false, "created funds_withdrawn updated"),
@@ -58,7 +58,8 @@ async fn evidence_decides_status_events_and_refunds() {
         let fixture = SimulatorFixture::new().await;
         let client = fixture.client();
         let id = authorize_and_capture(&client, "pm_card_visa").await;
-        let path = format!("/v1/disputes/{}", open_dispute(&client, &id, &[("inquiry", inquiry)]).await.id());
+        let path =
+            format!("/v1/disputes/{}", open_dispute(&client, &id, &[("inquiry", is_inquiry)]).await.id());
         let submitted = client.post_ok(&path, &[("evidence[uncategorized_text]", evidence)]).await;
         assert!(submitted.str_at("/status").ends_with("under_review"), "{}", submitted.text);
         let decided = client.get_ok(&path).await;

@@ -111,7 +111,7 @@ async fn faults_set_retry_headers() {
 }
 
 #[tokio::test]
-async fn refused_request_stores_nothing() {
+async fn refused_request_is_not_stored_under_its_idempotency_key() {
     let script = "[[fault]]\nkind = 'refuse'\nnth = 1\n[[fault]]\nkind = 'refuse'\ncode = 'amount_too_small'\nparam = 'amount'\nnth = 1";
     let fixture = SimulatorFixture::with_faults(script).await;
     let client = fixture.client().with_idempotency_key("one");

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use crate::client::{TestClient, TestResponse};
 
 /// Start time of the virtual clock: 2026-11-01.
-pub(crate) const START_MS: i64 = 1_793_491_200_000;
+pub(crate) const CLOCK_START_MS: i64 = 1_793_491_200_000;
 
 pub(crate) struct SimulatorFixture {
     pub(crate) simulator: RunningSimulator,
@@ -18,12 +18,12 @@ pub(crate) struct SimulatorFixture {
 
 /// Returns options with a free port, no rate limits and a virtual clock.
 pub(crate) fn test_options(directory: &TempDir) -> Options {
-    let connected = Account { platform: Some(Account::numbered(1).id), ..Account::numbered(3) };
+    let connected_account = Account { platform: Some(Account::numbered(1).id), ..Account::numbered(3) };
     Options {
         listen: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
         rate_limits: ApiRateLimits { per_account: None, per_endpoint: None },
-        clock: ClockMode::Virtual(Some(START_MS)),
-        accounts: vec![Account::numbered(1), Account::numbered(2), connected],
+        clock: ClockMode::Virtual(Some(CLOCK_START_MS)),
+        accounts: vec![Account::numbered(1), Account::numbered(2), connected_account],
         ..Options::new(directory.path())
     }
 }

@@ -89,14 +89,14 @@ async fn concurrent_duplicate_gets_conflict() {
 }
 
 #[tokio::test]
-async fn key_length_is_limited_and_get_ignores_keys() {
+async fn key_length_is_limited_and_get_requests_ignore_keys() {
     let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     create_intent(&client.with_idempotency_key(&"k".repeat(256)), &[]).await.assert_status(400);
     create_intent(&client.with_idempotency_key(&"k".repeat(255)), &[]).await.assert_status(200);
-    let reader = client.with_idempotency_key("read");
-    let first = reader.get_ok("/v1/payment_intents").await;
+    let keyed_client = client.with_idempotency_key("read");
+    let first = keyed_client.get_ok("/v1/payment_intents").await;
     client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
-    let second = reader.get_ok("/v1/payment_intents").await;
+    let second = keyed_client.get_ok("/v1/payment_intents").await;
     assert_ne!(first.text, second.text);
 }

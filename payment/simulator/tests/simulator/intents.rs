@@ -1,16 +1,16 @@
 //! Tests the lifecycle of a payment intent in the Stripe simulator.
 
 use crate::client::TestClient;
-use crate::fixture::{INTENT_PARAMS, START_MS, SimulatorFixture, authorize, authorize_and_capture};
+use crate::fixture::{CLOCK_START_MS, INTENT_PARAMS, SimulatorFixture, authorize, authorize_and_capture};
 
 #[tokio::test]
-async fn create_confirm_and_partial_capture() {
+async fn confirmed_intent_can_be_partially_captured_only_once() {
     let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let created = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     assert_eq!(created.str_at("/status"), "requires_payment_method");
     assert_eq!(created.str_at("/object"), "payment_intent");
-    assert_eq!(created.int_at("/created"), START_MS / 1_000);
+    assert_eq!(created.int_at("/created"), CLOCK_START_MS / 1_000);
     let path = format!("/v1/payment_intents/{}", created.str_at("/id"));
     let confirm = [("payment_method", "pm_card_visa"), ("expand[]", "latest_charge")];
     let authorized = client.post_ok(&format!("{path}/confirm"), &confirm).await;
@@ -20,7 +20,7 @@ async fn create_confirm_and_partial_capture() {
     );
     assert_eq!(authorized.body.pointer("/latest_charge/captured"), Some(&false.into()));
     let capture_before = authorized.int_at("/latest_charge/payment_method_details/card/capture_before");
-    assert_eq!(capture_before, START_MS / 1_000 + 7 * 24 * 60 * 60);
+    assert_eq!(capture_before, CLOCK_START_MS / 1_000 + 7 * 24 * 60 * 60);
     client
         .post(&format!("{path}/capture"), &[("amount_to_capture", "2001")])
         .await
@@ -99,7 +99,7 @@ async fn decline_reports_code_and_allows_retry() {
 }
 
 #[tokio::test]
-async fn cancels_from_every_non_final_status() {
+async fn intent_can_be_cancelled_in_every_non_final_status() {
     let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let with_card = [INTENT_PARAMS, &[("payment_method", "pm_card_visa")]].concat();

@@ -1,9 +1,9 @@
 //! Tests pagination and filters on the list endpoints of the Stripe simulator.
 
 use crate::client::TestClient;
-use crate::fixture::{INTENT_PARAMS, START_MS, SimulatorFixture, authorize_and_capture};
+use crate::fixture::{CLOCK_START_MS, INTENT_PARAMS, SimulatorFixture, authorize_and_capture};
 
-async fn list_ids(client: &TestClient, query: &str) -> (Vec<String>, bool) {
+async fn list_intent_ids(client: &TestClient, query: &str) -> (Vec<String>, bool) {
     let page = client.get_ok(&format!("/v1/payment_intents?{query}")).await;
     let data = page.body["data"].as_array().expect("data is an array");
     let ids = data.iter().map(|intent| intent["id"].as_str().expect("id is a string").to_owned()).collect();
@@ -11,7 +11,7 @@ async fn list_ids(client: &TestClient, query: &str) -> (Vec<String>, bool) {
 }
 
 #[tokio::test]
-async fn paginates_in_both_directions() {
+async fn intent_list_paginates_in_both_directions() {
     let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let mut newest_first = Vec::new();
@@ -28,14 +28,14 @@ async fn paginates_in_both_directions() {
         (format!("limit=3&ending_before={}", all[5]), &all[2..5], true),
         (format!("ending_before={}", all[2]), &all[..2], false),
     ] {
-        assert_eq!(list_ids(&client, &query).await, (expected.to_vec(), has_more), "{query}");
+        assert_eq!(list_intent_ids(&client, &query).await, (expected.to_vec(), has_more), "{query}");
     }
-    let start = START_MS / 1_000;
+    let start = CLOCK_START_MS / 1_000;
     assert_eq!(
-        list_ids(&client, &format!("created[gt]={start}&created[lte]={}", start + 2)).await.0,
+        list_intent_ids(&client, &format!("created[gt]={start}&created[lte]={}", start + 2)).await.0,
         all[4..6]
     );
-    assert_eq!(list_ids(&client, &format!("created={start}")).await.0, all[6..]);
+    assert_eq!(list_intent_ids(&client, &format!("created={start}")).await.0, all[6..]);
 }
 
 #[tokio::test]
@@ -50,7 +50,7 @@ async fn rejects_invalid_list_parameters() {
 }
 
 #[tokio::test]
-async fn lists_expand_and_filter() {
+async fn lists_support_expansion_and_filters() {
     let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let id = authorize_and_capture(&client, "pm_card_visa").await;

@@ -3,7 +3,7 @@
 use crate::fixture::{SimulatorFixture, authorize, authorize_and_capture};
 
 #[tokio::test]
-async fn partial_refunds_up_to_captured_amount() {
+async fn partial_refunds_cannot_exceed_captured_amount() {
     let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let id = authorize_and_capture(&client, "pm_card_visa").await;
@@ -43,7 +43,7 @@ async fn rejects_refund_without_captured_charge() {
 }
 
 #[tokio::test]
-async fn test_cards_fail_or_delay_refunds() {
+async fn special_cards_make_refunds_fail_or_stay_pending() {
     let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     for (card, initial, eventual, refunded) in [

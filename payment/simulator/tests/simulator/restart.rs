@@ -135,7 +135,7 @@ async fn startup_errors_name_the_cause() {
     );
     let mut duplicate_accounts = test_options(&directory);
     duplicate_accounts.accounts = vec![Account::numbered(1), Account::numbered(1)];
-    assert!(matches!(Simulator::start(duplicate_accounts).await.err(), Some(Error::Options(_))));
+    assert!(matches!(Simulator::start(duplicate_accounts).await.err(), Some(Error::InvalidOptions(_))));
     let SimulatorFixture { simulator, directory } = fixture;
     simulator.shutdown().await;
     let mut missing_account = test_options(&directory);

@@ -52,7 +52,7 @@ impl WebhookReceiver {
         let url = format!("http://{}/hook", listener.local_addr().expect("local address"));
         let statuses: Arc<Mutex<VecDeque<u16>>> = Arc::default();
         let (sender, deliveries) = mpsc::unbounded_channel();
-        let task = tokio::spawn(accept(listener, Arc::clone(&statuses), sender));
+        let task = tokio::spawn(accept_connections(listener, Arc::clone(&statuses), sender));
         WebhookReceiver { url, statuses, deliveries, task }
     }
 
@@ -88,7 +88,7 @@ impl WebhookReceiver {
     }
 }
 
-async fn accept(
+async fn accept_connections(
     listener: TcpListener,
     statuses: Arc<Mutex<VecDeque<u16>>>,
     sender: mpsc::UnboundedSender<ReceivedWebhook>,
@@ -96,7 +96,8 @@ async fn accept(
     while let Ok((stream, _)) = listener.accept().await {
         let (statuses, sender) = (Arc::clone(&statuses), sender.clone());
         tokio::spawn(async move {
-            let service = service_fn(move |request| handle(request, Arc::clone(&statuses), sender.clone()));
+            let service =
+                service_fn(move |request| handle_delivery(request, Arc::clone(&statuses), sender.clone()));
             let _ = hyper::server::conn::http1::Builder::new()
                 .serve_connection(TokioIo::new(stream), service)
                 .await;
@@ -104,7 +105,7 @@ async fn accept(
     }
 }
 
-async fn handle(
+async fn handle_delivery(
     request: Request<Incoming>,
     statuses: Arc<Mutex<VecDeque<u16>>>,
     sender: mpsc::UnboundedSender<ReceivedWebhook>,

@@ -63,15 +63,15 @@ async fn failing_delivery_is_retried_then_abandoned() {
     let intent = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     let first = receiver.next().await;
     assert_eq!(first.event["data"]["object"]["id"], intent.body["id"]);
-    let mut attempts = 1;
+    let mut attempt_count = 1;
     let mut hours = 0;
     while client.get_ok("/_simulator/audit").await.int_at("/totals/deliveries_owed") > 0 {
         fixture.advance_secs(60 * 60);
         hours += 1;
         assert!(hours < 1_000, "delivery was never abandoned");
-        attempts += u32::from(receiver.try_next().await.is_some());
+        attempt_count += u32::from(receiver.try_next().await.is_some());
     }
-    assert!(attempts > 3, "{attempts} attempts in {hours} hours");
+    assert!(attempt_count > 3, "{attempt_count} attempts in {hours} hours");
 }
 
 #[tokio::test]
@@ -86,10 +86,10 @@ async fn failed_delivery_is_retried_until_acknowledged() {
     for _ in 0..2 {
         assert_eq!(advance_until_delivery(&fixture, &mut receiver).await.event_id(), first.event_id());
     }
-    let mut polls = 0;
+    let mut poll_count = 0;
     while client.get_ok("/_simulator/audit").await.int_at("/totals/deliveries_owed") > 0 {
-        polls += 1;
-        assert!(polls < 5_000, "delivery was never acknowledged");
+        poll_count += 1;
+        assert!(poll_count < 5_000, "delivery was never acknowledged");
     }
     fixture.advance_secs(4 * 24 * 60 * 60);
     assert!(receiver.is_empty(), "acknowledged delivery should not be retried");
@@ -148,7 +148,7 @@ async fn endpoint_filters_events_and_can_be_updated_or_deleted() {
 }
 
 #[tokio::test]
-async fn rolled_secret_signs_during_overlap() {
+async fn old_and_new_secrets_both_sign_during_rotation() {
     let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let mut receiver = WebhookReceiver::new().await;

@@ -12,7 +12,7 @@ use crate::saga::AlarmCause;
 use crate::saga::core::SagaAction;
 
 #[test]
-fn nothing_is_sent_before_start_is_recorded() {
+fn provider_is_not_called_until_payment_start_is_recorded() {
     let mut harness = SagaCoreHarness::with_step(PaymentTaskStep::Start);
     harness.resolve_start_permit(false);
     harness.advance_to_timer();
@@ -50,7 +50,7 @@ fn abandoned_payment_stops_waiting_for_start_permit() {
 }
 
 #[test]
-fn create_outcomes_map_to_results() {
+fn create_intent_responses_map_to_provider_results() {
     for (outcome, expected) in [
         (intent_outcome("requires_confirmation"), ProviderResult::Created(intent_id("pi_1"))),
         (intent_outcome("pondering"), ProviderResult::Created(intent_id("pi_1"))),
@@ -130,7 +130,7 @@ fn unknown_status_raises_alarm_and_is_polled() {
 }
 
 #[test]
-fn decline_is_reported_unless_intent_has_advanced() {
+fn decline_is_reported_unless_intent_was_cancelled() {
     let decline = |status: &str| {
         let CallOutcome::Success(ProviderObject::Intent(intent)) = intent_outcome(status) else {
             panic!("an intent")
@@ -167,7 +167,7 @@ fn refused_confirm_fetches_intent() {
 }
 
 #[test]
-fn indefinite_outcome_retries_with_same_key() {
+fn unknown_outcome_is_retried_with_same_idempotency_key() {
     for reason in [
         RetryReason::TimedOut,
         RetryReason::Reset,
@@ -187,7 +187,7 @@ fn indefinite_outcome_retries_with_same_key() {
 }
 
 #[test]
-fn exhausted_key_fetches_then_uses_next_key() {
+fn unusable_idempotency_key_is_replaced_after_fetching_intent() {
     let mut harness = SagaCoreHarness::with_step(confirm_step());
     let first_call =
         harness.respond_to_call(Endpoint::ConfirmIntent, CallOutcome::KeyExhausted { status: 500 });
@@ -255,7 +255,7 @@ fn read_that_started_before_the_deadline_is_repeated() {
 }
 
 #[test]
-fn refusal_is_blamed_on_the_buyer_only_for_the_buyers_input() {
+fn refusal_raises_alarm_unless_caused_by_buyer_input() {
     let missing_resource_outcome = |param: &str| {
         let CallOutcome::Refused(refusal) = refused_outcome("resource_missing") else { unreachable!() };
         let (message, request_id) = (Some("No such\nthing".to_owned()), Some("req_1".to_owned()));

@@ -12,7 +12,8 @@ use crate::saga::retry_policy::JitterRng;
 use crate::saga::{ReportError, ReportStatus, RetryPolicy};
 
 const STEPS_MAX: usize = 2_000;
-const FAULTS: [Fault; 4] = [Fault::RequestLost, Fault::ResponseLost, Fault::FailedBefore, Fault::FailedAfter];
+const FAULTS: [Fault; 4] =
+    [Fault::RequestLost, Fault::ResponseLost, Fault::FailedBeforeExecution, Fault::FailedAfterExecution];
 
 /// A reservation, a fake provider and the leaders that run the saga. The last leader is the current one; the
 /// others have been deposed but do not know it yet.
@@ -55,8 +56,8 @@ impl CrashScenario {
     /// Runs one action of the leader at index `leader`, or advances time if it has none. An action may call
     /// the provider or report a result to the reservation. If `delivers_result` is false, the leader never
     /// learns the outcome.
-    fn run_next_action(&mut self, leader: usize, fault: Fault, delivers_result: bool) {
-        let (core, actions) = &mut self.leaders[leader];
+    fn run_next_action(&mut self, leader_index: usize, fault: Fault, delivers_result: bool) {
+        let (core, actions) = &mut self.leaders[leader_index];
         actions.extend(core.take_actions());
         if actions.is_empty() {
             if let Some(wake_at) = core.wake_at(SHARD) {
@@ -70,7 +71,7 @@ impl CrashScenario {
             SagaAction::Call(op_id, call, _) => {
                 let outcome = self.provider.handle(&call, fault);
                 self.trace.push(format!(
-                    "{leader}: {:?} {:?}: {fault:?}, {outcome:?}",
+                    "{leader_index}: {:?} {:?}: {fault:?}, {outcome:?}",
                     call.endpoint,
                     call.idempotency_key()
                 ));
@@ -79,9 +80,9 @@ impl CrashScenario {
                 }
             }
             SagaAction::Report(op_id, report) => {
-                let is_lost = matches!(fault, Fault::RequestLost | Fault::FailedBefore);
+                let is_lost = matches!(fault, Fault::RequestLost | Fault::FailedBeforeExecution);
                 let status = if is_lost { ReportStatus::Stale } else { self.model.apply(&report) };
-                self.trace.push(format!("{leader}: {:?}: {fault:?}, {status:?}", report.result));
+                self.trace.push(format!("{leader_index}: {:?}: {fault:?}, {status:?}", report.result));
                 let result = if fault == Fault::None { Ok(status) } else { Err(ReportError::Unknown) };
                 if delivers_result {
                     core.on_report_result(self.now, op_id, result);

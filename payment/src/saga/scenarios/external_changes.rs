@@ -35,7 +35,7 @@ fn dispute_page_outcome(disputes: &[Value]) -> CallOutcome {
 }
 
 /// Answers the sync step's three provider calls with a fully captured payment without refunds or disputes.
-fn respond_unchanged(harness: &mut SagaCoreHarness) {
+fn respond_with_unchanged_payment(harness: &mut SagaCoreHarness) {
     harness.respond_to_call(Endpoint::GetIntent, captured_intent_outcome(PRICE));
     harness.respond_with_refunds(&[]);
     harness.respond_to_call(Endpoint::ListDisputes, dispute_page_outcome(&[]));
@@ -104,7 +104,7 @@ fn event_during_a_sync_causes_a_second_sync() {
     harness.respond_with_refunds(&[]);
     harness.respond_to_call(Endpoint::ListDisputes, dispute_page_outcome(&[]));
     assert!(matches!(harness.take_reports()[..], [(1, _)]));
-    respond_unchanged(&mut harness);
+    respond_with_unchanged_payment(&mut harness);
     assert!(matches!(harness.take_reports()[..], [(2, _)]));
 }
 
@@ -115,7 +115,7 @@ fn failed_read_restarts_the_sync() {
     harness.respond_with_refunds(&[dashboard_refund("re_1", "pending", 1)]);
     harness.respond_to_call(Endpoint::ListDisputes, timed_out_outcome());
     harness.advance_to_timer();
-    respond_unchanged(&mut harness);
+    respond_with_unchanged_payment(&mut harness);
     assert!(
         matches!(&harness.take_results()[..], [ProviderResult::Synced(payment)] if payment.refunds.is_empty())
     );

@@ -15,9 +15,9 @@ pub(super) enum Fault {
     /// The request is executed, but the response is lost.
     ResponseLost,
     /// The provider fails before executing the request and stores the failure under the idempotency key.
-    FailedBefore,
+    FailedBeforeExecution,
     /// The provider fails after executing the request and stores the failure under the idempotency key.
-    FailedAfter,
+    FailedAfterExecution,
 }
 
 #[derive(Debug, Default)]
@@ -53,8 +53,8 @@ impl FakeProvider {
         }
         let stored_failure = || CallOutcome::KeyExhausted { status: 500 };
         let stored = match fault {
-            Fault::FailedBefore => stored_failure(),
-            Fault::FailedAfter => {
+            Fault::FailedBeforeExecution => stored_failure(),
+            Fault::FailedAfterExecution => {
                 self.execute(call);
                 stored_failure()
             }
@@ -76,10 +76,12 @@ impl FakeProvider {
                 self.intent_response(self.intent_statuses.len() - 1)
             }
             Endpoint::GetIntent => self.intent_response(index),
-            Endpoint::ConfirmIntent => self.transition(index, &["requires_confirmation"], "requires_capture"),
-            Endpoint::CaptureIntent => self.transition(index, &["requires_capture"], "succeeded"),
+            Endpoint::ConfirmIntent => {
+                self.change_intent_status(index, &["requires_confirmation"], "requires_capture")
+            }
+            Endpoint::CaptureIntent => self.change_intent_status(index, &["requires_capture"], "succeeded"),
             Endpoint::CancelIntent => {
-                self.transition(index, &["requires_confirmation", "requires_capture"], "canceled")
+                self.change_intent_status(index, &["requires_confirmation", "requires_capture"], "canceled")
             }
             Endpoint::CreateRefund => self.create_refund(call),
             Endpoint::GetRefund => {
@@ -90,7 +92,7 @@ impl FakeProvider {
         }
     }
 
-    fn transition(&mut self, index: usize, from: &[&str], to: &'static str) -> CallOutcome {
+    fn change_intent_status(&mut self, index: usize, from: &[&str], to: &'static str) -> CallOutcome {
         if !from.contains(&self.intent_statuses[index]) {
             return refused_outcome("payment_intent_unexpected_state");
         }

@@ -134,9 +134,9 @@ pub(super) fn intent_outcome(status: &str) -> CallOutcome {
     intent_outcome_with_fields(status, json!({}))
 }
 
-/// Returns the outcome of a successful call whose PaymentIntent has captured the amount `received`.
-pub(super) fn captured_intent_outcome(received: u64) -> CallOutcome {
-    intent_outcome_with_fields("succeeded", json!({"amount_received": received}))
+/// Returns the outcome of a successful call whose PaymentIntent has captured the amount `amount_received`.
+pub(super) fn captured_intent_outcome(amount_received: u64) -> CallOutcome {
+    intent_outcome_with_fields("succeeded", json!({"amount_received": amount_received}))
 }
 
 pub(super) fn refund_json(id: &str, status: &str, amount: u64) -> Value {

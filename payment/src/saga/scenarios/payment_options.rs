@@ -15,7 +15,7 @@ fn harness_with_options(step: PaymentTaskStep, options: IntentOptions) -> SagaCo
     )
 }
 
-fn token_options(has_return_url: bool) -> IntentOptions {
+fn confirmation_token_options(has_return_url: bool) -> IntentOptions {
     let payment = PaymentOptions { is_confirmation_token: true, ..PaymentOptions::default() };
     IntentOptions { payment, has_return_url, reference: None }
 }
@@ -34,14 +34,15 @@ fn intent_carries_reference_customer_and_email() {
 }
 
 #[test]
-fn confirmation_token_is_sent_only_to_confirm() {
+fn confirmation_token_is_sent_only_in_confirm_call() {
     for has_return_url in [false, true] {
-        let call = harness_with_options(create_step(), token_options(has_return_url)).expect_call();
+        let call =
+            harness_with_options(create_step(), confirmation_token_options(has_return_url)).expect_call();
         assert!(call.body().contains("automatic_payment_methods%5Benabled%5D=true"));
         assert_eq!(call.body().contains("allow_redirects%5D=never"), !has_return_url);
         assert!(!call.body().contains("&payment_method"), "{}", call.body());
     }
-    let call = harness_with_options(confirm_step(), token_options(true)).expect_call();
+    let call = harness_with_options(confirm_step(), confirmation_token_options(true)).expect_call();
     assert!(call.body().contains("use_stripe_sdk=false"), "{}", call.body());
     assert!(
         call.body().starts_with(&format!("confirmation_token={}&return_url=", visa_card())),
@@ -51,8 +52,8 @@ fn confirmation_token_is_sent_only_to_confirm() {
 }
 
 #[test]
-fn intent_that_waits_for_its_token_is_not_declined() {
-    let mut harness = harness_with_options(confirm_step(), token_options(true));
+fn token_payment_is_declined_only_if_intent_has_payment_error() {
+    let mut harness = harness_with_options(confirm_step(), confirmation_token_options(true));
     harness.respond_to_call(Endpoint::ConfirmIntent, CallOutcome::KeyExhausted { status: 500 });
     harness.respond_to_call(Endpoint::GetIntent, intent_outcome("requires_payment_method"));
     harness.advance_to_timer();

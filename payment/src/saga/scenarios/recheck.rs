@@ -23,21 +23,21 @@ fn recheck_harness(is_operator_refund: bool) -> SagaCoreHarness {
 #[test]
 fn succeeded_refund_is_polled_daily_without_reports() {
     let mut harness = recheck_harness(true);
-    let (mut polls, period_end) = (0, START_TIME.after(RECHECK_PERIOD));
+    let (mut poll_count, period_end) = (0, START_TIME.after(RECHECK_PERIOD));
     while harness.core.wake_at(SHARD).is_some_and(|at| at < period_end) {
         assert!(harness.advance_to_timer() <= DAY);
         let call = harness.respond_to_call(Endpoint::GetRefund, full_refund_outcome("re_1", "succeeded"));
         assert!(call.path_and_query().ends_with("/refunds/re_1"), "{}", call.path_and_query());
-        polls += 1;
+        poll_count += 1;
     }
-    assert!((30..=61).contains(&polls), "{polls} polls in 30 days");
+    assert!((30..=61).contains(&poll_count), "{poll_count} polls in 30 days");
     assert!(harness.is_idle() && harness.alarms.is_empty());
     harness.advance_to_timer();
     assert!(harness.is_idle(), "polling stops after the recheck period");
 }
 
 #[test]
-fn returned_refund_is_detected_without_webhook() {
+fn late_refund_failure_is_detected_without_webhook() {
     for (is_operator_refund, expected) in [
         (true, ProviderResult::RefundFailed(refund_id(), decline_code("expired_or_canceled_card"))),
         (false, ProviderResult::CompensationFailed(decline_code("expired_or_canceled_card"))),
@@ -69,7 +69,7 @@ fn failed_poll_is_retried_within_seconds() {
 /// A new leader takes over 1,000 succeeded refunds at once. It must spread their polls over a day, so that a
 /// leader change or a mass refund causes no burst.
 #[test]
-fn rechecks_spread_over_a_day_and_are_counted_separately() {
+fn rechecks_are_spread_over_a_day_and_excluded_from_task_count() {
     let mut harness = recheck_harness(true);
     let nth_refund_id = |number: u64| engine::RefundId::new(SHARD, 0, number);
     let recheck_task = |number| PaymentTask {

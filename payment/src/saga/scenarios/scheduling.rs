@@ -44,7 +44,7 @@ fn retry_after_is_honoured() {
 }
 
 #[test]
-fn report_is_retried_without_further_calls() {
+fn failed_report_is_retried_without_calling_provider_again() {
     let mut harness = SagaCoreHarness::with_step(capture_step());
     harness.respond_to_call(Endpoint::CaptureIntent, intent_outcome("succeeded"));
     for _ in 0..5 {
@@ -55,7 +55,7 @@ fn report_is_retried_without_further_calls() {
 }
 
 #[test]
-fn polling_reports_once_and_backs_off() {
+fn polling_reports_unchanged_status_once_and_backs_off() {
     let action = json!({"next_action": {"type": "use_stripe_sdk"}});
     let mut harness = SagaCoreHarness::with_step(poll_step());
     harness
@@ -74,7 +74,7 @@ fn polling_reports_once_and_backs_off() {
 }
 
 #[test]
-fn event_triggers_immediate_fetch_and_report() {
+fn webhook_triggers_immediate_fetch_and_report() {
     let mut harness = SagaCoreHarness::with_step(poll_step());
     harness.respond_to_call(Endpoint::GetIntent, intent_outcome("processing"));
     assert_eq!(harness.take_reports(), [(0, ProviderResult::Processing)]);
@@ -92,7 +92,7 @@ fn event_triggers_immediate_fetch_and_report() {
 }
 
 #[test]
-fn event_during_fetch_triggers_another_fetch() {
+fn webhook_during_fetch_triggers_another_fetch() {
     let mut harness = SagaCoreHarness::with_step(refund_step(Some("re_1")));
     let _sent_before_event = harness.expect_call();
     harness.deliver_webhook_event(refund_step(Some("re_1")), 1);
@@ -107,7 +107,7 @@ fn event_during_fetch_triggers_another_fetch() {
 }
 
 #[test]
-fn retried_report_leaves_later_event_unhandled() {
+fn webhook_during_report_retry_still_triggers_fetch() {
     let mut harness = SagaCoreHarness::with_step(poll_step());
     harness.respond_to_call(Endpoint::GetIntent, intent_outcome("processing"));
     assert_eq!(harness.fail_report(), ProviderResult::Processing);
@@ -118,7 +118,7 @@ fn retried_report_leaves_later_event_unhandled() {
 }
 
 #[test]
-fn event_between_pages_restarts_listing() {
+fn webhook_between_pages_restarts_refund_listing() {
     let first_page = || refund_page_outcome(&[refund_json("re_1", "failed", PRICE)], true);
     let mut harness = SagaCoreHarness::with_step(compensate_step(None));
     harness.respond_to_call(Endpoint::ListRefunds, first_page());
@@ -135,7 +135,7 @@ fn event_between_pages_restarts_listing() {
 }
 
 #[test]
-fn stale_report_leaves_event_unhandled() {
+fn webhook_is_handled_again_after_report_is_rejected_as_stale() {
     let mut harness = SagaCoreHarness::with_step(poll_step());
     harness.respond_to_call(Endpoint::GetIntent, intent_outcome("processing"));
     assert_eq!(harness.take_reports().len(), 1);
@@ -149,7 +149,7 @@ fn stale_report_leaves_event_unhandled() {
 }
 
 #[test]
-fn refund_event_is_handled_by_refund_report() {
+fn refund_webhook_triggers_report_even_if_refund_is_unchanged() {
     let pending = || full_refund_outcome("re_1", "pending");
     let mut harness = SagaCoreHarness::with_step(refund_step(Some("re_1")));
     harness.respond_to_call(Endpoint::GetRefund, pending());
@@ -160,7 +160,7 @@ fn refund_event_is_handled_by_refund_report() {
 }
 
 #[test]
-fn event_interrupts_backoff() {
+fn webhook_interrupts_backoff() {
     let mut harness = SagaCoreHarness::with_step(cancel_step());
     harness.respond_to_call(Endpoint::CancelIntent, timed_out_outcome());
     harness.deliver_webhook_event(cancel_step(), 1);

@@ -112,7 +112,7 @@ fn cancel_of_processing_intent_is_retried() {
 }
 
 #[test]
-fn missing_object_raises_alarm_without_report() {
+fn missing_intent_raises_alarm_and_yields_no_result() {
     for step in [capture_step(), cancel_step()] {
         let mut harness = SagaCoreHarness::with_task(task_at_step(step), UnixMillis(START_TIME.0 + DAY_MS));
         harness.respond_to_call(Endpoint::GetIntent, refused_outcome("resource_missing"));
@@ -128,7 +128,7 @@ fn missing_object_raises_alarm_without_report() {
 }
 
 #[test]
-fn fetches_before_every_write_after_23_hours() {
+fn saga_reads_provider_state_before_each_write_after_23_hours() {
     let mut harness =
         SagaCoreHarness::with_task(task_at_step(capture_step()), UnixMillis(START_TIME.0 + DAY_MS));
     harness.respond_to_call(Endpoint::GetIntent, intent_outcome("requires_capture"));
@@ -254,7 +254,7 @@ fn refund_outcomes_map_to_results() {
 }
 
 #[test]
-fn refused_refund_fails_only_if_not_created() {
+fn refused_refund_fails_only_if_provider_lists_no_refund() {
     let mut harness = SagaCoreHarness::with_step(refund_step(None));
     harness.respond_to_call(Endpoint::CreateRefund, refused_outcome("charge_already_refunded"));
     harness.respond_with_refunds(&[]);
@@ -271,7 +271,7 @@ fn refused_refund_fails_only_if_not_created() {
 }
 
 #[test]
-fn refund_of_missing_intent_raises_alarm_without_report() {
+fn refund_of_missing_intent_raises_alarm_and_yields_no_result() {
     let mut harness = SagaCoreHarness::with_step(refund_step(None));
     harness.respond_to_call(Endpoint::CreateRefund, refused_outcome("resource_missing"));
     assert!(harness.is_idle());

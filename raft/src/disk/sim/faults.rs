@@ -88,22 +88,22 @@ impl SimDisk {
     }
 
     pub fn write_count(&self) -> u64 {
-        self.shared.state().faults.writes
+        self.shared.state().faults.write_count
     }
 
     /// Returns the number of writes rejected because of [`SimDisk::set_capacity`].
     pub fn refused_writes(&self) -> u64 {
-        self.shared.state().faults.refused_writes
+        self.shared.state().faults.refused_write_count
     }
 
     /// Returns the number of syncs that failed because of [`SimDisk::fail_sync_after`].
     pub fn failed_syncs(&self) -> u64 {
-        self.shared.state().faults.failed_syncs
+        self.shared.state().faults.failed_sync_count
     }
 
     /// Returns the number of file and directory syncs so far.
     pub fn sync_count(&self) -> u64 {
-        self.shared.state().faults.syncs
+        self.shared.state().faults.sync_count
     }
 
     /// Durably flips one bit (0 to 7) of the byte at `offset`. Does nothing if `offset` is past the end of

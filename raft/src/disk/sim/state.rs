@@ -21,7 +21,7 @@ pub(super) struct DiskState {
     pub(super) handle_counts: BTreeMap<InodeId, u32>,
     next_inode: InodeId,
     pub(super) locks: BTreeSet<PathBuf>,
-    pub(super) faults: Faults,
+    pub(super) faults: FaultsAndCounters,
 }
 
 /// An atomic directory change. A rename removes one entry and adds another.
@@ -133,7 +133,7 @@ impl DiskState {
         let offset = usize::try_from(offset).map_err(|_| io::ErrorKind::InvalidInput)?;
         let power_result = self.faults.count_operation();
         self.check_capacity(id, offset + bytes.len())?;
-        self.faults.writes += 1;
+        self.faults.write_count += 1;
         // A write interrupted by a power failure may still reach the device.
         self.inodes.get_mut(&id).expect("inode was looked up above").write(offset, bytes);
         power_result
@@ -168,7 +168,7 @@ impl DiskState {
         let current_len = self.inodes[&id].visible_bytes.len();
         match self.faults.capacity_bytes {
             Some(capacity) if write_end > current_len && other_lens.sum::<usize>() + write_end > capacity => {
-                self.faults.refused_writes += 1;
+                self.faults.refused_write_count += 1;
                 Err(io::ErrorKind::StorageFull.into())
             }
             _ => Ok(()),
@@ -189,12 +189,12 @@ impl DiskState {
 }
 
 impl DirChange {
-    pub(super) fn apply(self, names: &mut BTreeMap<PathBuf, InodeId>) {
+    pub(super) fn apply(self, dir_entries: &mut BTreeMap<PathBuf, InodeId>) {
         if let Some(removed) = self.removed {
-            names.remove(&removed);
+            dir_entries.remove(&removed);
         }
         if let Some((path, id)) = self.added {
-            names.insert(path, id);
+            dir_entries.insert(path, id);
         }
     }
 }
@@ -205,7 +205,7 @@ fn dir_of(path: &Path) -> PathBuf {
 
 /// Pending faults and operation counters.
 #[derive(Default)]
-pub(super) struct Faults {
+pub(super) struct FaultsAndCounters {
     /// Number of operations that succeed before the power fails.
     pub(super) operations_until_power_cut: Option<u64>,
     /// Number of syncs that succeed before one fails.
@@ -214,14 +214,14 @@ pub(super) struct Faults {
     pub(super) failing_inode: Option<InodeId>,
     pub(super) is_sync_stalled: bool,
     pub(super) capacity_bytes: Option<usize>,
-    pub(super) writes: u64,
+    pub(super) write_count: u64,
     /// Number of writes rejected for lack of space.
-    pub(super) refused_writes: u64,
-    pub(super) syncs: u64,
-    pub(super) failed_syncs: u64,
+    pub(super) refused_write_count: u64,
+    pub(super) sync_count: u64,
+    pub(super) failed_sync_count: u64,
 }
 
-impl Faults {
+impl FaultsAndCounters {
     /// Counts one mutating operation. Fails once the power is off.
     fn count_operation(&mut self) -> io::Result<()> {
         match &mut self.operations_until_power_cut {
@@ -239,11 +239,11 @@ impl Faults {
     }
 
     fn count_sync(&mut self) -> io::Result<()> {
-        self.syncs += 1;
+        self.sync_count += 1;
         match &mut self.syncs_until_failure {
             Some(0) => {
                 self.syncs_until_failure = None;
-                self.failed_syncs += 1;
+                self.failed_sync_count += 1;
                 Err(device_error())
             }
             Some(remaining) => {
@@ -255,13 +255,13 @@ impl Faults {
     }
 
     pub(super) fn power_on(&mut self) {
-        *self = Faults {
+        *self = FaultsAndCounters {
             capacity_bytes: self.capacity_bytes,
-            writes: self.writes,
-            refused_writes: self.refused_writes,
-            syncs: self.syncs,
-            failed_syncs: self.failed_syncs,
-            ..Faults::default()
+            write_count: self.write_count,
+            refused_write_count: self.refused_write_count,
+            sync_count: self.sync_count,
+            failed_sync_count: self.failed_sync_count,
+            ..FaultsAndCounters::default()
         };
     }
 }

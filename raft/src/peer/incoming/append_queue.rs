@@ -69,7 +69,7 @@ async fn serve_appends<H: PeerRequestHandler>(
             next_append = queued.recv().await;
             continue;
         }
-        let Some(raft) = handler.raft(shard) else {
+        let Some(raft) = handler.raft_group(shard) else {
             handler.on_unknown_shard(shard, true);
             incoming.responder.refuse(&Refusal::UnknownShard).await;
             next_append = queued.recv().await;

@@ -30,11 +30,11 @@ pub trait PeerRequestHandler: Send + Sync + 'static {
     type Sink: SnapshotSink<Snapshot = <Self::StateMachine as RaftStateMachine<RaftTypes>>::SnapshotData>;
 
     /// Returns the Raft group of `shard`, if hosted here. Must be cheap: it runs for every Raft request.
-    fn raft(&self, shard: u16) -> Option<Raft<RaftTypes, Self::StateMachine>>;
+    fn raft_group(&self, shard: u16) -> Option<Raft<RaftTypes, Self::StateMachine>>;
 
     /// Returns this node's latest vote in `shard`, even if no peer has seen it yet. The outer `None` means
     /// that the shard is not hosted here. Must be cheap: it runs in the connection's read loop.
-    fn vote(&self, shard: u16) -> Option<Option<Vote>>;
+    fn latest_vote(&self, shard: u16) -> Option<Option<Vote>>;
 
     /// Reports that a leader or a candidate addressed a shard that is not hosted here. The request is
     /// refused, and its sender retries. Must be cheap: it runs in the connection's read loop.

@@ -17,7 +17,7 @@ use crate::types::{RaftTypes, SnapshotMeta, Vote};
 
 /// Maximum number of queued `SnapshotMessage`s. A short queue is enough, because the peer waits for each
 /// response before it sends the next message.
-const QUEUED_PARTS_MAX: usize = 2;
+const QUEUED_MESSAGES_MAX: usize = 2;
 
 /// Metadata from the first message of a snapshot transfer.
 #[derive(Debug)]
@@ -42,14 +42,14 @@ pub(super) struct SnapshotTransferLimits {
     /// Timeout for openraft to install the snapshot.
     pub(super) install_timeout: Duration,
     /// Cancelled when the connection closes.
-    pub(super) closed: CancellationToken,
+    pub(super) connection_closed: CancellationToken,
 }
 
 /// A transfer in progress. Dropping it discards the received data.
 #[derive(Debug)]
 pub(super) struct IncomingSnapshot {
     pub(super) shard: u16,
-    parts: mpsc::Sender<(SnapshotMessage, Responder)>,
+    messages: mpsc::Sender<(SnapshotMessage, Responder)>,
 }
 
 impl IncomingSnapshot {
@@ -61,20 +61,20 @@ impl IncomingSnapshot {
         responder: Responder,
         limits: SnapshotTransferLimits,
     ) -> (Self, impl Future<Output = ()> + Send) {
-        let (parts, queued) = mpsc::channel(QUEUED_PARTS_MAX);
+        let (messages, queued) = mpsc::channel(QUEUED_MESSAGES_MAX);
         let shard = info.shard;
-        (Self { shard, parts }, receive_and_install(handler, info, responder, queued, limits))
+        (Self { shard, messages }, receive_and_install(handler, info, responder, queued, limits))
     }
 
     /// Returns whether the transfer still accepts messages.
     pub(super) fn is_open(&self) -> bool {
-        !self.parts.is_closed()
+        !self.messages.is_closed()
     }
 
     /// Queues a message, or refuses it if the queue is full or closed. Never blocks the connection's read
     /// loop.
-    pub(super) fn push(&self, part: SnapshotMessage, responder: Responder) {
-        if let Err(error) = self.parts.try_send((part, responder)) {
+    pub(super) fn push(&self, message: SnapshotMessage, responder: Responder) {
+        if let Err(error) = self.messages.try_send((message, responder)) {
             let (mpsc::error::TrySendError::Full((_, responder))
             | mpsc::error::TrySendError::Closed((_, responder))) = error;
             responder.refuse_now(&Refusal::failed("the snapshot transfer has ended or its queue is full"));
@@ -86,10 +86,10 @@ async fn receive_and_install<H: PeerRequestHandler>(
     handler: Arc<H>,
     info: SnapshotTransferInfo,
     responder: Responder,
-    mut parts: mpsc::Receiver<(SnapshotMessage, Responder)>,
+    mut messages: mpsc::Receiver<(SnapshotMessage, Responder)>,
     limits: SnapshotTransferLimits,
 ) {
-    let Some(raft) = handler.raft(info.shard) else {
+    let Some(raft) = handler.raft_group(info.shard) else {
         handler.on_unknown_shard(info.shard, true);
         return responder.refuse(&Refusal::UnknownShard).await;
     };
@@ -99,8 +99,8 @@ async fn receive_and_install<H: PeerRequestHandler>(
     };
     responder.respond(&()).await;
     let mut received_bytes = 0;
-    while let Ok(Some((part, responder))) = timeout(limits.idle_timeout, parts.recv()).await {
-        match part {
+    while let Ok(Some((message, responder))) = timeout(limits.idle_timeout, messages.recv()).await {
+        match message {
             SnapshotMessage::End => return install(&raft, info, sink, responder, limits).await,
             SnapshotMessage::Chunk { offset, .. } if offset != received_bytes => {
                 let reason = format!("snapshot chunk has offset {offset}, expected {received_bytes}");
@@ -137,7 +137,7 @@ async fn install<M, S>(
         timeout(limits.install_timeout, raft.install_full_snapshot(vote, Snapshot { meta, snapshot }));
     let installed = tokio::select! {
         installed = installing => installed,
-        () = limits.closed.cancelled() => return,
+        () = limits.connection_closed.cancelled() => return,
     };
     match installed {
         Ok(Ok(installed)) => {

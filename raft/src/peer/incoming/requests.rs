@@ -57,13 +57,13 @@ async fn handle_heartbeat<M: RaftStateMachine<RaftTypes>>(
     raft: &Raft<RaftTypes, M>,
     append: AppendEntriesRequest<RaftTypes>,
 ) -> Result<wire::AppendResponse, Refusal> {
-    let prev = append.prev_log_id;
+    let prev_log_id = append.prev_log_id;
     let response = raft.append_entries(append).await.map_err(Refusal::failed)?;
     match response {
-        AppendEntriesResponse::Success => Ok(Ok(prev).into()),
+        AppendEntriesResponse::Success => Ok(Ok(prev_log_id).into()),
         AppendEntriesResponse::PartialSuccess(matching) => Ok(Ok(matching).into()),
         AppendEntriesResponse::HigherVote(vote) => Ok(Err(StreamAppendError::HigherVote(vote)).into()),
-        AppendEntriesResponse::Conflict => match prev {
+        AppendEntriesResponse::Conflict => match prev_log_id {
             Some(prev) => Ok(Err(StreamAppendError::Conflict(prev)).into()),
             None => Err(Refusal::failed("conflict on a heartbeat without a previous log id")),
         },

@@ -10,13 +10,13 @@ use crate::peer::counters::increment;
 use crate::peer::stream::{
     BudgetPermit, FrameBody, FrameHeader, FrameKind, OutgoingFrame, Priority, SendQueue,
 };
-use crate::peer::{Counters, Refusal, wire};
+use crate::peer::{Refusal, TrafficCounters, wire};
 
 /// State shared by all responders of a connection.
 #[derive(Debug)]
 pub(super) struct ResponseSink {
     pub(super) send_queue: SendQueue,
-    pub(super) counters: Arc<Counters>,
+    pub(super) counters: Arc<TrafficCounters>,
 }
 
 /// Sends the response to one request. Dropping the responder refuses the request, so that the caller need not

@@ -18,7 +18,7 @@ use super::session::{CloseReason, serve_connection};
 use crate::peer::counters::increment;
 use crate::peer::log_limiter::LogLimiter;
 use crate::peer::stream::{EstablishedConnection, FrameReader, HelloError, accept_hello};
-use crate::peer::{Counters, Listener, Options, SplitStream};
+use crate::peer::{Listener, Options, SplitStream, TrafficCounters};
 
 /// Delay after an accept error. Such errors, like too many open files, are unlikely to clear immediately.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
@@ -27,7 +27,7 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 #[derive(Debug)]
 pub struct Server {
     address: SocketAddr,
-    counters: Arc<Counters>,
+    counters: Arc<TrafficCounters>,
     stop: CancellationToken,
     accept_task: JoinHandle<()>,
 }
@@ -40,7 +40,7 @@ type AcceptedConnection =
 struct Acceptor<H> {
     handler: Arc<H>,
     options: Arc<Options>,
-    counters: Arc<Counters>,
+    counters: Arc<TrafficCounters>,
     stop: CancellationToken,
     connection_permits: Arc<Semaphore>,
     pending_handshakes: PendingHandshakes,
@@ -60,7 +60,7 @@ impl Server {
         options: Options,
     ) -> io::Result<Server> {
         let address = listener.address()?;
-        let counters = Arc::<Counters>::default();
+        let counters = Arc::<TrafficCounters>::default();
         let stop = CancellationToken::new();
         let acceptor = Acceptor {
             handler,
@@ -80,7 +80,7 @@ impl Server {
         self.address
     }
 
-    pub fn counters(&self) -> &Arc<Counters> {
+    pub fn counters(&self) -> &Arc<TrafficCounters> {
         &self.counters
     }
 

@@ -22,10 +22,10 @@ use super::responder::{CallResponder, Responder, ResponseSink};
 use crate::peer::registry::RegisterError;
 use crate::peer::stream::{
     EstablishedConnection, Frame, FrameBody, FrameHeader, FrameKind, FrameReader, InflightBudget,
-    OutgoingFrame, Priority, ReadError, UnregisteredPeer, body_bytes_max, send_queue, write_frames,
+    OutgoingFrame, Priority, ReadError, UnregisteredPeer, body_bytes_max, new_send_queue, write_frames,
 };
 use crate::peer::wire::{self, DecodeError, check_sender};
-use crate::peer::{CallKind, Counters, Options, Refusal};
+use crate::peer::{CallKind, Options, Refusal, TrafficCounters};
 use crate::types::NodeId;
 
 #[derive(Debug, thiserror::Error)]
@@ -68,7 +68,7 @@ impl CloseReason {
 /// State of an incoming connection and its in-flight requests.
 struct Session<H> {
     handler: Arc<H>,
-    from: NodeId,
+    peer_id: NodeId,
     /// Set until the peer registry has recorded which data directory (instance id) the peer runs on.
     unregistered_peer: Option<UnregisteredPeer>,
     options: Arc<Options>,
@@ -92,7 +92,7 @@ pub(super) async fn serve_connection<H, R, W>(
     handler: Arc<H>,
     established: EstablishedConnection<R, W>,
     options: Arc<Options>,
-    counters: Arc<Counters>,
+    counters: Arc<TrafficCounters>,
     stop: &CancellationToken,
 ) -> CloseReason
 where
@@ -100,12 +100,12 @@ where
     R: AsyncRead + Unpin,
     W: AsyncWrite + Unpin,
 {
-    let (send_queue, queued) =
-        send_queue(options.urgent_requests_max, options.raft_requests_max + options.calls_max);
-    let writing = write_frames(established.writer, queued, options.write_timeout, counters.clone());
+    let (send_queue, queued_frames) =
+        new_send_queue(options.urgent_requests_max, options.raft_requests_max + options.calls_max);
+    let writing = write_frames(established.writer, queued_frames, options.write_timeout, counters.clone());
     let mut session = Session {
         handler,
-        from: established.node,
+        peer_id: established.node,
         unregistered_peer: established.unregistered_peer,
         response_sink: Arc::new(ResponseSink { send_queue, counters }),
         raft_budget: InflightBudget::new(options.raft_requests_max, options.raft_bytes_max),
@@ -118,7 +118,7 @@ where
         closed: CancellationToken::new(),
         options,
     };
-    let (registry, from) = (session.options.registry.clone(), session.from);
+    let (registry, from) = (session.options.registry.clone(), session.peer_id);
     let reason = tokio::select! {
         reason = session.read_loop(established.reader) => reason,
         written = writing => written.map_or_else(CloseReason::Write, |()| CloseReason::Closed),
@@ -139,7 +139,7 @@ impl<H: PeerRequestHandler> Session<H> {
     fn reap_finished_tasks(&mut self, finished: Result<(), JoinError>) {
         let others = iter::from_fn(|| self.tasks.try_join_next());
         for error in iter::once(finished).chain(others).filter_map(Result::err) {
-            tracing::error!(from = self.from, "request task failed: {error}");
+            tracing::error!(from = self.peer_id, "request task failed: {error}");
         }
     }
 
@@ -165,8 +165,8 @@ impl<H: PeerRequestHandler> Session<H> {
         frame: Frame,
     ) -> Result<(), CloseReason> {
         let is_raft = !matches!(frame.header.kind, FrameKind::Ping | FrameKind::Call);
-        if is_raft || (!peer.is_probe && self.handler.knows_node(self.from)) {
-            self.options.registry.register(self.from, peer.instance_id).await?;
+        if is_raft || (!peer.is_probe && self.handler.knows_node(self.peer_id)) {
+            self.options.registry.register(self.peer_id, peer.instance_id).await?;
             self.unregistered_peer = None;
         }
         self.dispatch(frame)
@@ -255,9 +255,9 @@ impl<H: PeerRequestHandler> Session<H> {
         header: FrameHeader,
         budget: &InflightBudget,
         priority: Priority,
-        bytes: usize,
+        body_bytes: usize,
     ) -> Option<Responder> {
-        let permit = budget.try_acquire(bytes);
+        let permit = budget.try_acquire(body_bytes);
         let has_capacity = permit.is_some();
         let responder = Responder::new(self.response_sink.clone(), priority, header.request_id, permit);
         if has_capacity {
@@ -268,14 +268,15 @@ impl<H: PeerRequestHandler> Session<H> {
     }
 
     fn dispatch_append(&mut self, header: FrameHeader, body: Bytes) -> Result<(), DecodeError> {
-        let bytes = body.len();
-        let (stream_id, append) = wire::decode_append(body, self.from)?;
-        let Some(responder) = self.admit_request(header, &self.raft_budget, Priority::Urgent, bytes) else {
+        let body_bytes = body.len();
+        let (stream_id, append) = wire::decode_append(body, self.peer_id)?;
+        let Some(responder) = self.admit_request(header, &self.raft_budget, Priority::Urgent, body_bytes)
+        else {
             return Ok(());
         };
         let shard = header.shard;
         if !self.append_queues.contains_key(&shard) {
-            if self.handler.raft(shard).is_none() {
+            if self.handler.raft_group(shard).is_none() {
                 self.handler.on_unknown_shard(shard, true);
                 responder.refuse_now(&Refusal::UnknownShard);
                 return Ok(());
@@ -293,7 +294,7 @@ impl<H: PeerRequestHandler> Session<H> {
     fn decode_raft_request(&self, kind: FrameKind, body: Bytes) -> Result<RaftRequest, DecodeError> {
         Ok(match kind {
             FrameKind::Heartbeat => {
-                let (_, append) = wire::decode_append(body, self.from)?;
+                let (_, append) = wire::decode_append(body, self.peer_id)?;
                 if !append.entries.is_empty() {
                     return Err(DecodeError::HeartbeatWithEntries);
                 }
@@ -301,12 +302,12 @@ impl<H: PeerRequestHandler> Session<H> {
             }
             FrameKind::TransferLeader => {
                 let request: wire::TransferLeader = wire::decode(&body)?;
-                check_sender(&request.leader_vote, self.from)?;
+                check_sender(&request.leader_vote, self.peer_id)?;
                 RaftRequest::TransferLeader(request)
             }
             kind => {
                 let request: wire::VoteRequest = wire::decode(&body)?;
-                check_sender(&request.vote, self.from)?;
+                check_sender(&request.vote, self.peer_id)?;
                 if kind == FrameKind::PreVote {
                     RaftRequest::PreVote(request)
                 } else {
@@ -320,7 +321,7 @@ impl<H: PeerRequestHandler> Session<H> {
         let Some(responder) = self.admit_request(header, &self.urgent_budget, Priority::Urgent, 0) else {
             return;
         };
-        let Some(raft) = self.handler.raft(header.shard) else {
+        let Some(raft) = self.handler.raft_group(header.shard) else {
             self.handler.on_unknown_shard(header.shard, matches!(request, RaftRequest::Heartbeat(_)));
             return responder.refuse_now(&Refusal::UnknownShard);
         };
@@ -337,7 +338,7 @@ impl<H: PeerRequestHandler> Session<H> {
         let Some(responder) = self.admit_request(header, &self.urgent_budget, Priority::Urgent, 0) else {
             return;
         };
-        match self.handler.vote(header.shard) {
+        match self.handler.latest_vote(header.shard) {
             Some(vote) => responder.respond_now(wire::encode(&wire::CurrentVote(vote.map(Into::into)))),
             None => responder.refuse_now(&Refusal::UnknownShard),
         }
@@ -345,7 +346,7 @@ impl<H: PeerRequestHandler> Session<H> {
 
     fn begin_snapshot(&mut self, header: FrameHeader, body: &[u8]) -> Result<(), DecodeError> {
         let begin: wire::SnapshotBegin = wire::decode(body)?;
-        let (vote, meta) = begin.validate(self.from)?;
+        let (vote, meta) = begin.validate(self.peer_id)?;
         let shard = header.shard;
         let Some(responder) = self.admit_request(header, &self.raft_budget, Priority::Urgent, body.len())
         else {
@@ -363,7 +364,7 @@ impl<H: PeerRequestHandler> Session<H> {
         let limits = SnapshotTransferLimits {
             idle_timeout: self.options.snapshot_chunk_timeout * 2,
             install_timeout: self.options.snapshot_install_timeout,
-            closed: self.closed.clone(),
+            connection_closed: self.closed.clone(),
         };
         let (snapshot, task) = IncomingSnapshot::new(self.handler.clone(), info, responder, limits);
         self.snapshots.insert(transfer_id, snapshot);
@@ -372,14 +373,15 @@ impl<H: PeerRequestHandler> Session<H> {
     }
 
     fn continue_snapshot(&mut self, header: FrameHeader, body: Bytes) -> Result<(), DecodeError> {
-        let bytes = body.len();
+        let body_bytes = body.len();
         let (transfer_id, part) = if header.kind == FrameKind::SnapshotEnd {
             (wire::decode(&body)?, SnapshotMessage::End)
         } else {
             let wire::SnapshotChunk { transfer_id, offset, bytes } = wire::decode_chunk(body)?;
             (transfer_id, SnapshotMessage::Chunk { offset, bytes })
         };
-        let Some(responder) = self.admit_request(header, &self.raft_budget, Priority::Urgent, bytes) else {
+        let Some(responder) = self.admit_request(header, &self.raft_budget, Priority::Urgent, body_bytes)
+        else {
             return Ok(());
         };
         match self.snapshots.get(&transfer_id) {
@@ -395,7 +397,7 @@ impl<H: PeerRequestHandler> Session<H> {
         self.response_sink.counters.count_call(kind);
         if let Some(responder) = self.admit_request(header, &self.call_budget, Priority::Bulk, bytes) {
             let incoming = IncomingCall {
-                from: self.from,
+                from: self.peer_id,
                 shard: header.shard,
                 kind,
                 body,

@@ -52,9 +52,15 @@ impl SentAppend {
         append.entries.truncate(fitting_count);
         let leader = append.vote.leader_id;
         let match_index_at_send = follower.match_index.get(leader);
-        let (prev_log_id, last) = (append.prev_log_id, last_log_id(append));
+        let (prev_log_id, last_sent_log_id) = (append.prev_log_id, last_log_id(append));
         Ok((
-            Self { follower: follower.clone(), leader, prev_log_id, last_log_id: last, match_index_at_send },
+            Self {
+                follower: follower.clone(),
+                leader,
+                prev_log_id,
+                last_log_id: last_sent_log_id,
+                match_index_at_send,
+            },
             is_complete,
         ))
     }

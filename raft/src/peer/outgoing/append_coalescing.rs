@@ -76,11 +76,11 @@ mod tests {
         LogId { leader_id: LEADER, index }
     }
 
-    /// Returns follower `node` in a cluster of `nodes`, with match index `acked`.
-    fn follower(node: NodeId, nodes: u64, acked: Option<u64>) -> Follower {
+    /// Returns follower `node` in a cluster of `node_count`, with match index `acked`.
+    fn follower(node: NodeId, node_count: u64, acked: Option<u64>) -> Follower {
         let match_index = Arc::new(MatchIndex::default());
         acked.into_iter().for_each(|acked| match_index.record(LEADER, log_id(acked)));
-        let members = Members::from_config((1..=nodes).map(|node| (node, String::new())).collect());
+        let members = Members::from_config((1..=node_count).map(|node| (node, String::new())).collect());
         Follower { node, shard: 0, membership: SharedMembership::new(members), match_index }
     }
 
@@ -101,17 +101,20 @@ mod tests {
         assert!(!can_delay_entries(&append(None), &third_node(Some(7))));
         let commit_only = AppendEntriesRequest { entries: Vec::new(), ..append(Some(8)) };
         assert!(!can_delay_entries(&commit_only, &third_node(Some(7))));
-        let delayed = |nodes| -> Vec<NodeId> {
+        let delayed_followers = |node_count| -> Vec<NodeId> {
             let is_delayed =
-                |&node: &NodeId| can_delay_entries(&append(Some(8)), &follower(node, nodes, Some(7)));
-            (2..=nodes).filter(is_delayed).collect()
+                |&node: &NodeId| can_delay_entries(&append(Some(8)), &follower(node, node_count, Some(7)));
+            (2..=node_count).filter(is_delayed).collect()
         };
-        assert_eq!([delayed(2), delayed(3), delayed(4), delayed(5)], [vec![], vec![3], vec![4], vec![4, 5]]);
+        assert_eq!(
+            [delayed_followers(2), delayed_followers(3), delayed_followers(4), delayed_followers(5)],
+            [vec![], vec![3], vec![4], vec![4, 5]]
+        );
         assert!(!can_delay_entries(&append(Some(8)), &follower(9, 3, Some(7))), "a learner must catch up");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn only_commit_only_appends_are_deferred() {
+    async fn append_is_deferred_only_if_it_just_carries_a_commit_index() {
         let log_id = |index| Some(log_id(index));
         let vote = Vote::new_committed(1, 1);
         let commit_only = AppendEntriesRequest {

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep_until};
 use super::append::{Follower, SentAppend, last_log_id};
 use super::append_coalescing::{COALESCE_DELAY, can_defer_commit, can_delay_entries};
 use super::connection::{OutgoingRequest, PeerConnection, SentRequest};
-use crate::peer::stream::body_bytes;
+use crate::peer::stream::body_size_bytes;
 use crate::peer::{Error, FrameKind, Options, PeerPool, wire};
 use crate::types::{LogId, RaftTypes};
 
@@ -183,12 +183,12 @@ where
     }
 
     async fn send(&mut self, append: AppendEntriesRequest<RaftTypes>) {
-        let last = last_log_id(&append);
-        self.sent_up_to = last;
+        let last_id = last_log_id(&append);
+        self.sent_up_to = last_id;
         self.batch_until =
             can_delay_entries(&append, &self.follower).then(|| Instant::now() + COALESCE_DELAY);
         if let Err(error) = self.try_send(append).await {
-            self.send_failure = Some(SendFailure { error, last_log_id: last });
+            self.send_failure = Some(SendFailure { error, last_log_id: last_id });
             self.input = None;
         }
     }
@@ -201,7 +201,7 @@ where
             self.input = None;
         }
         let body = wire::encode_append(self.stream_id, append);
-        let bytes = body_bytes(&body);
+        let bytes = body_size_bytes(&body);
         let sent_at = Instant::now();
         let deadline = sent_at + self.options.append_timeout;
         let request = OutgoingRequest { kind: FrameKind::Append, shard: self.follower.shard, body, deadline };

@@ -13,13 +13,14 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout_at};
 
-use super::pending::{PendingRequests, ResponseResult};
+use super::pending_requests::{PendingRequests, ResponseResult};
 use crate::peer::counters::increment;
 use crate::peer::stream::{
     BudgetPermit, EstablishedConnection, Frame, FrameBody, FrameHeader, FrameKind, FrameReader,
-    InflightBudget, OutgoingFrame, Priority, SendQueue, body_bytes, body_bytes_max, send_queue, write_frames,
+    InflightBudget, OutgoingFrame, Priority, SendQueue, body_bytes_max, body_size_bytes, new_send_queue,
+    write_frames,
 };
-use crate::peer::{CallKind, Counters, Error, Options, Refusal, wire};
+use crate::peer::{CallKind, Error, Options, Refusal, TrafficCounters, wire};
 use crate::types::NodeId;
 
 /// An outgoing connection. Responses may arrive in any order.
@@ -34,7 +35,7 @@ pub(super) struct PeerConnection {
     urgent_budget: InflightBudget,
     /// Number of ping intervals since the last frame from the peer.
     silent_intervals: AtomicU32,
-    counters: Arc<Counters>,
+    counters: Arc<TrafficCounters>,
 }
 
 #[derive(Debug)]
@@ -59,7 +60,7 @@ impl PeerConnection {
     pub(super) async fn run<R, W>(
         established: EstablishedConnection<R, W>,
         options: &Options,
-        counters: Arc<Counters>,
+        counters: Arc<TrafficCounters>,
         on_ready: impl FnOnce(Arc<PeerConnection>),
     ) -> Arc<str>
     where
@@ -67,8 +68,8 @@ impl PeerConnection {
         W: AsyncWrite + Unpin,
     {
         let (send_queue, queued) =
-            send_queue(options.urgent_requests_max, options.raft_requests_max + options.calls_max);
-        let link = Arc::new(Self {
+            new_send_queue(options.urgent_requests_max, options.raft_requests_max + options.calls_max);
+        let connection = Arc::new(Self {
             node: established.node,
             frame_bytes_max: options.frame_bytes_max,
             send_queue,
@@ -79,16 +80,16 @@ impl PeerConnection {
             silent_intervals: AtomicU32::new(0),
             counters: counters.clone(),
         });
-        on_ready(link.clone());
+        on_ready(connection.clone());
         let reason: Arc<str> = tokio::select! {
-            reason = link.read_loop(established.reader) => reason,
-            reason = link.ping_loop(options.ping_interval, options.silent_intervals_max) => reason,
+            reason = connection.read_loop(established.reader) => reason,
+            reason = connection.ping_loop(options.ping_interval, options.silent_intervals_max) => reason,
             written = write_frames(established.writer, queued, options.write_timeout, counters) => match written {
                 Ok(()) => "the send queue closed".into(),
                 Err(error) => format!("write failed: {error}").into(),
             },
         };
-        link.pending.close(reason.clone());
+        connection.pending.close(reason.clone());
         reason
     }
 
@@ -186,7 +187,7 @@ impl PeerConnection {
         body: &[Bytes],
         deadline: Instant,
     ) -> Result<BudgetPermit, Error> {
-        let bytes = body_bytes(body);
+        let bytes = body_size_bytes(body);
         let bytes_max = body_bytes_max(self.frame_bytes_max);
         if bytes > bytes_max {
             return Err(Error::TooLarge { node: self.node, bytes, bytes_max });

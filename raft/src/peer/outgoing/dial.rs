@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use crate::peer::stream::{EstablishedConnection, FrameReader, HelloError, ReadError, send_hello};
 use crate::peer::tls::HandshakeError;
-use crate::peer::{Counters, Options, SplitStream};
+use crate::peer::{Options, SplitStream, TrafficCounters};
 use crate::types::NodeId;
 
 #[derive(Debug, thiserror::Error)]
@@ -39,7 +39,7 @@ pub(super) async fn dial(
     options: &Options,
     node: NodeId,
     address: &Arc<str>,
-    counters: Arc<Counters>,
+    counters: Arc<TrafficCounters>,
 ) -> Result<DialledConnection, DialError> {
     let connect_timeout = options.connect_timeout;
     let dialling = async {
@@ -47,7 +47,7 @@ pub(super) async fn dial(
         let tls_error = |error| DialError::Tls { address: address.clone(), error };
         let raw_stream = options.transport.dial(address).await.map_err(connect_error)?;
         let SplitStream { reader, writer } = match &options.tls {
-            Some(tls) => tls.connect(raw_stream, &options.cluster, node).await.map_err(tls_error)?,
+            Some(tls) => tls.connect(raw_stream, &options.cluster_name, node).await.map_err(tls_error)?,
             None => raw_stream,
         };
         let reader = FrameReader::new(reader, options.frame_bytes_max, counters);

@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn conflict_at_acknowledged_index_is_log_loss() {
+    fn conflict_at_acknowledged_index_is_reported_as_log_loss() {
         let match_index = MatchIndex::default();
         assert_eq!(match_index.get(leader(3)), None);
         match_index.record(leader(3), log_id(7));

@@ -7,13 +7,13 @@ mod connection;
 mod dial;
 mod match_index;
 mod network;
-mod outage;
+mod outage_log;
 mod peer;
-mod peers;
-mod pending;
+mod peer_pool;
+mod pending_requests;
 mod send_snapshot;
 
 pub use match_index::MatchIndex;
 pub use network::{NetworkFactory, RaftClient};
 pub use peer::RefusedDialTimes;
-pub use peers::PeerPool;
+pub use peer_pool::PeerPool;

@@ -11,9 +11,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::connection::PeerConnection;
 use super::dial::dial;
-use super::outage::OutageLog;
+use super::outage_log::OutageLog;
 use crate::peer::counters::increment;
-use crate::peer::{Counters, Error, Options};
+use crate::peer::{Error, Options, TrafficCounters};
 use crate::types::NodeId;
 
 /// The initial delay between dials, which doubles up to `Options::backoff_max`. The delay counts from the
@@ -22,7 +22,7 @@ use crate::types::NodeId;
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
 /// Time after which a connection counts as stable. A connection that closes sooner does not reset the
 /// backoff.
-const STABLE_AFTER: Duration = Duration::from_secs(1);
+const STABLE_CONNECTION_AGE: Duration = Duration::from_secs(1);
 
 /// Time at which each node last refused a connection. A refusal means that the node's process was not
 /// running, as opposed to partitioned or paused. The node may have restarted since.
@@ -88,7 +88,7 @@ impl Peer {
     }
 
     pub(super) fn is_up(&self) -> bool {
-        matches!(&*self.status.borrow(), ConnectionStatus::Up(link) if link.is_open())
+        matches!(&*self.status.borrow(), ConnectionStatus::Up(connection) if connection.is_open())
     }
 
     /// Returns the connection, waiting until `deadline` while the status is `Connecting`.
@@ -96,8 +96,8 @@ impl Peer {
     /// # Errors
     /// Fails immediately if the peer is known to be down.
     pub(super) async fn connection(&self, deadline: Instant) -> Result<Arc<PeerConnection>, Error> {
-        if let ConnectionStatus::Up(link) = &*self.status.borrow() {
-            return Ok(link.clone());
+        if let ConnectionStatus::Up(connection) = &*self.status.borrow() {
+            return Ok(connection.clone());
         }
         // Box the rare slow path to keep the future of every request small.
         Box::pin(self.wait_while_connecting(deadline)).await
@@ -108,7 +108,7 @@ impl Peer {
         let connect_outcome = status.wait_for(|status| !matches!(status, ConnectionStatus::Connecting));
         let reason = match timeout_at(deadline, connect_outcome).await {
             Ok(Ok(new_status)) => match &*new_status {
-                ConnectionStatus::Up(link) => return Ok(link.clone()),
+                ConnectionStatus::Up(connection) => return Ok(connection.clone()),
                 ConnectionStatus::Down(reason) => reason.clone(),
                 ConnectionStatus::Connecting => "connecting".into(),
             },
@@ -122,11 +122,12 @@ impl Peer {
     /// would otherwise retry immediately.
     pub(super) async fn wait_until_connected(&self, deadline: Instant) -> Result<Arc<PeerConnection>, Error> {
         let mut status = self.status.subscribe();
-        let up = status.wait_for(|status| matches!(status, ConnectionStatus::Up(link) if link.is_open()));
+        let up = status
+            .wait_for(|status| matches!(status, ConnectionStatus::Up(connection) if connection.is_open()));
         if let Ok(Ok(up)) = timeout_at(deadline, up).await
-            && let ConnectionStatus::Up(link) = &*up
+            && let ConnectionStatus::Up(connection) = &*up
         {
-            return Ok(link.clone());
+            return Ok(connection.clone());
         }
         self.connection(deadline).await
     }
@@ -135,7 +136,7 @@ impl Peer {
     pub(super) async fn keep_connected(
         &self,
         options: &Options,
-        counters: &Arc<Counters>,
+        counters: &Arc<TrafficCounters>,
         refused_dials: &watch::Sender<RefusedDialTimes>,
     ) {
         let mut address_updates = self.address.subscribe();
@@ -148,10 +149,11 @@ impl Peer {
                 reason = self.connect_and_serve(options, &address, counters, refused_dials, &mut outage_log) => reason,
                 _ = address_updates.changed() => "the peer's address changed".into(),
             };
-            if let ConnectionStatus::Up(link) = self.status.send_replace(ConnectionStatus::Down(reason)) {
+            if let ConnectionStatus::Up(connection) = self.status.send_replace(ConnectionStatus::Down(reason))
+            {
                 increment(&counters.disconnects);
-                link.close("the connection was closed by this node");
-                if started_at.elapsed() >= STABLE_AFTER {
+                connection.close("the connection was closed by this node");
+                if started_at.elapsed() >= STABLE_CONNECTION_AGE {
                     backoff = BACKOFF_MIN;
                     self.status.send_replace(ConnectionStatus::Connecting);
                     continue;
@@ -169,7 +171,7 @@ impl Peer {
         &self,
         options: &Options,
         address: &Arc<str>,
-        counters: &Arc<Counters>,
+        counters: &Arc<TrafficCounters>,
         refused_dials: &watch::Sender<RefusedDialTimes>,
         outage_log: &mut OutageLog,
     ) -> Arc<str> {
@@ -190,8 +192,8 @@ impl Peer {
         };
         increment(&counters.connects);
         outage_log.on_connect(address);
-        let on_ready = |link| {
-            self.status.send_replace(ConnectionStatus::Up(link));
+        let on_ready = |connection| {
+            self.status.send_replace(ConnectionStatus::Up(connection));
         };
         let reason = PeerConnection::run(established, options, counters.clone(), on_ready).await;
         outage_log.on_failure(&reason);
@@ -200,8 +202,10 @@ impl Peer {
 
     /// Marks the peer as permanently down and fails its pending requests.
     pub(super) fn stop(&self, reason: &str) {
-        if let ConnectionStatus::Up(link) = self.status.send_replace(ConnectionStatus::Down(reason.into())) {
-            link.close(reason);
+        if let ConnectionStatus::Up(connection) =
+            self.status.send_replace(ConnectionStatus::Down(reason.into()))
+        {
+            connection.close(reason);
         }
     }
 }

@@ -29,9 +29,9 @@ pub(super) async fn send_snapshot<S: SnapshotSource>(
     let map_error = |error: Error| streaming_error(options.node, node, &error);
     let chunk_timeout = options.snapshot_chunk_timeout.max(timeout_min);
     let chunk_bytes = options.snapshot_chunk_bytes.min(options.frame_bytes_max / 2);
-    let begin = wire::SnapshotBegin::new(vote, &snapshot.meta);
+    let begin_message = wire::SnapshotBegin::new(vote, &snapshot.meta);
     let mut transfer =
-        OutgoingSnapshot::start(peers, node, shard, begin, chunk_timeout).await.map_err(map_error)?;
+        OutgoingSnapshot::start(peers, node, shard, begin_message, chunk_timeout).await.map_err(map_error)?;
     let mut offset = 0;
     loop {
         let bytes = snapshot.snapshot.read_at(offset, chunk_bytes).await.map_err(storage_error)?;
@@ -60,12 +60,12 @@ impl OutgoingSnapshot {
         peers: &PeerPool,
         node: NodeId,
         shard: u16,
-        begin: wire::SnapshotBegin,
+        begin_message: wire::SnapshotBegin,
         timeout: Duration,
     ) -> Result<Self, Error> {
         let deadline = Instant::now() + timeout;
         let connection = peers.get_or_start_peer(node)?.connection(deadline).await?;
-        let body = wire::encode(&begin);
+        let body = wire::encode(&begin_message);
         let mut sent = connection
             .send(OutgoingRequest { kind: FrameKind::SnapshotBegin, shard, body, deadline })
             .await?;

@@ -164,14 +164,14 @@ impl OutgoingFrame {
     /// # Panics
     /// Panics if the body is 4 GiB or larger. Callers enforce the much lower frame limit.
     pub(crate) fn into_parts(self) -> ([u8; LENGTH_BYTES + HEADER_BYTES], FrameBody) {
-        let length = HEADER_BYTES + body_bytes(&self.body);
+        let length = HEADER_BYTES + body_size_bytes(&self.body);
         let length =
             u32::try_from(length).expect("bodies are kept below the frame limit, which is far below 4 GiB");
         (self.header.encode(length), self.body)
     }
 }
 
-pub(crate) fn body_bytes(body: &[Bytes]) -> usize {
+pub(crate) fn body_size_bytes(body: &[Bytes]) -> usize {
     body.iter().map(Bytes::len).sum()
 }
 

@@ -113,7 +113,7 @@ where
     let hello = Hello {
         magic: MAGIC,
         protocol: PROTOCOL_VERSION,
-        cluster: options.cluster.clone(),
+        cluster: options.cluster_name.clone(),
         from: options.node,
         to,
         instance: options.registry.own_instance_id(),
@@ -150,15 +150,18 @@ where
     W: AsyncWrite + Unpin,
 {
     reader.set_frame_bytes_max(HELLO_BYTES_MAX);
-    let first = reader.next().await?.ok_or(HelloError::Closed)?;
-    let hello = decode_hello(&first)?;
+    let first_frame = reader.next().await?.ok_or(HelloError::Closed)?;
+    let hello = decode_hello(&first_frame)?;
     if certificate.is_some_and(|certificate| {
-        !tls::certificate_identifies_node(certificate, &options.cluster, hello.from)
+        !tls::certificate_identifies_node(certificate, &options.cluster_name, hello.from)
     }) {
-        return Err(HelloError::CertificateMismatch { from: hello.from, cluster: options.cluster.clone() });
+        return Err(HelloError::CertificateMismatch {
+            from: hello.from,
+            cluster: options.cluster_name.clone(),
+        });
     }
-    let is_probe = first.header.request_id == PROBE_REQUEST_ID;
-    if let Err(error) = validate(&hello, options) {
+    let is_probe = first_frame.header.request_id == PROBE_REQUEST_ID;
+    if let Err(error) = validate_hello(&hello, options) {
         let is_permanent = matches!(&error, HelloError::Registry(cause) if cause.is_permanent());
         let rejection = HelloRejection { reason: error.to_string(), is_permanent };
         write_hello_frame(
@@ -189,7 +192,7 @@ where
     Ok(EstablishedConnection { node: welcome.to, unregistered_peer, reader, writer })
 }
 
-fn validate(hello: &Hello, options: &Options) -> Result<(), HelloError> {
+fn validate_hello(hello: &Hello, options: &Options) -> Result<(), HelloError> {
     match describe_mismatch(hello, options) {
         Some(mismatch) => Err(HelloError::Mismatch(mismatch)),
         None => Ok(options.registry.verify(hello.from, hello.instance)?),
@@ -210,17 +213,17 @@ fn decode_hello(frame: &Frame) -> Result<Hello, HelloError> {
 
 /// Describes a protocol, cluster or node id mismatch. Both sides log the message, so it names both nodes.
 fn describe_mismatch(hello: &Hello, options: &Options) -> Option<String> {
-    let Options { cluster, node, .. } = options;
+    let Options { cluster_name, node, .. } = options;
     let Hello { from, to, protocol, .. } = hello;
     if *protocol != PROTOCOL_VERSION {
         return Some(format!(
             "node {from} speaks protocol {protocol}, node {node} speaks protocol {PROTOCOL_VERSION}"
         ));
     }
-    if hello.cluster != *cluster {
+    if hello.cluster != *cluster_name {
         let peer_cluster = &hello.cluster;
         return Some(format!(
-            "node {from} belongs to cluster {peer_cluster:?}, node {node} to cluster {cluster:?}"
+            "node {from} belongs to cluster {peer_cluster:?}, node {node} to cluster {cluster_name:?}"
         ));
     }
     if to != node {

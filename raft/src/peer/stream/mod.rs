@@ -13,12 +13,12 @@ mod write;
 
 pub(crate) use budget::{BudgetPermit, InflightBudget};
 pub use frame::FrameKind;
-pub(crate) use frame::{Frame, FrameBody, FrameHeader, OutgoingFrame, body_bytes, body_bytes_max};
+pub(crate) use frame::{Frame, FrameBody, FrameHeader, OutgoingFrame, body_bytes_max, body_size_bytes};
 #[cfg(feature = "fuzzing")]
 pub(crate) use hello::Hello;
 #[cfg(feature = "fuzzing")]
 pub(crate) use hello::HelloRejection;
 pub(crate) use hello::{EstablishedConnection, HelloError, UnregisteredPeer, accept_hello, send_hello};
 pub(crate) use read::{FrameReader, ReadError};
-pub(crate) use send_queue::{Priority, SendQueue, send_queue};
+pub(crate) use send_queue::{Priority, SendQueue, new_send_queue};
 pub(crate) use write::write_frames;

@@ -7,7 +7,7 @@ use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use super::frame::{Frame, FrameHeader, HEADER_BYTES, LENGTH_BYTES};
-use crate::peer::counters::{Counters, Direction};
+use crate::peer::counters::{Direction, TrafficCounters};
 
 /// Minimum number of bytes by which the read buffer grows.
 const GROWTH_BYTES_MIN: usize = 64 << 10;
@@ -42,11 +42,11 @@ pub(crate) struct FrameReader<R> {
     io: R,
     buffer: BytesMut,
     bytes_max: usize,
-    counters: Arc<Counters>,
+    counters: Arc<TrafficCounters>,
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
-    pub(crate) fn new(io: R, bytes_max: usize, counters: Arc<Counters>) -> Self {
+    pub(crate) fn new(io: R, bytes_max: usize, counters: Arc<TrafficCounters>) -> Self {
         Self { io, buffer: BytesMut::new(), bytes_max, counters }
     }
 

@@ -34,9 +34,9 @@ pub(crate) struct SendQueueReceiver {
 
 /// Creates a queue with the given capacities in frames. The queue needs no limit in bytes, because the
 /// connection already limits its in-flight requests.
-pub(crate) fn send_queue(urgent_max: usize, bulk_max: usize) -> (SendQueue, SendQueueReceiver) {
-    let (urgent, urgent_rx) = mpsc::channel(urgent_max);
-    let (bulk, bulk_rx) = mpsc::channel(bulk_max);
+pub(crate) fn new_send_queue(urgent_capacity: usize, bulk_capacity: usize) -> (SendQueue, SendQueueReceiver) {
+    let (urgent, urgent_rx) = mpsc::channel(urgent_capacity);
+    let (bulk, bulk_rx) = mpsc::channel(bulk_capacity);
     (SendQueue { urgent, bulk }, SendQueueReceiver { urgent: urgent_rx, bulk: bulk_rx })
 }
 

@@ -12,7 +12,7 @@ use tokio::io::{AsyncWrite, AsyncWriteExt, duplex, split};
 use tokio::time::{Instant, timeout};
 
 use super::*;
-use crate::peer::{Counters, Options};
+use crate::peer::{Options, TrafficCounters};
 
 const FRAME_BYTES_MAX: usize = 1 << 20;
 
@@ -23,7 +23,7 @@ fn frame(request_id: u64, body: &[u8]) -> OutgoingFrame {
 
 /// Writes `frames` with `write_frames`, and returns the output and the number of write calls.
 async fn write_to_bytes(frames: impl IntoIterator<Item = (Priority, OutgoingFrame)>) -> (Vec<u8>, usize) {
-    let (queue, queued) = send_queue(100, 100);
+    let (queue, queued) = new_send_queue(100, 100);
     for (priority, frame) in frames {
         assert!(queue.send_or_drop(priority, frame));
     }
@@ -31,7 +31,7 @@ async fn write_to_bytes(frames: impl IntoIterator<Item = (Priority, OutgoingFram
     let sink = RecordingWriter::default();
     write_frames(sink.clone(), queued, Duration::from_secs(5), Arc::default()).await.unwrap();
     let state = sink.state.lock().unwrap();
-    (state.bytes.clone(), state.calls)
+    (state.bytes.clone(), state.write_count)
 }
 
 /// A writer that accepts everything and counts write calls.
@@ -43,14 +43,14 @@ struct RecordingWriter {
 #[derive(Debug, Default)]
 struct RecordedWrites {
     bytes: Vec<u8>,
-    calls: usize,
+    write_count: usize,
 }
 
 impl AsyncWrite for RecordingWriter {
     fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let mut state = self.state.lock().unwrap();
         state.bytes.extend_from_slice(bytes);
-        state.calls += 1;
+        state.write_count += 1;
         Poll::Ready(Ok(bytes.len()))
     }
 
@@ -61,7 +61,7 @@ impl AsyncWrite for RecordingWriter {
     ) -> Poll<io::Result<usize>> {
         let mut state = self.state.lock().unwrap();
         slices.iter().for_each(|slice| state.bytes.extend_from_slice(slice));
-        state.calls += 1;
+        state.write_count += 1;
         Poll::Ready(Ok(slices.iter().map(|slice| slice.len()).sum()))
     }
 
@@ -133,7 +133,7 @@ async fn urgent_frames_overtake_bulk_frames() {
 #[tokio::test]
 async fn stalled_write_times_out() {
     let (near, _far) = duplex(100);
-    let (queue, queued) = send_queue(10, 10);
+    let (queue, queued) = new_send_queue(10, 10);
     assert!(queue.send_or_drop(Priority::Bulk, frame(1, &[0; 1_000])));
     let written = write_frames(near, queued, Duration::from_millis(50), Arc::default()).await;
     assert_eq!(written.unwrap_err().kind(), io::ErrorKind::TimedOut);
@@ -156,7 +156,7 @@ async fn invalid_frames_return_specific_errors() {
 }
 
 #[tokio::test]
-async fn buffer_grows_with_received_bytes() {
+async fn read_buffer_grows_with_received_bytes_not_declared_length() {
     let (mut far, near) = duplex(FRAME_BYTES_MAX);
     let mut reader = FrameReader::new(near, FRAME_BYTES_MAX, Arc::default());
     let declared = u32::try_from(FRAME_BYTES_MAX).unwrap().to_le_bytes();
@@ -178,8 +178,8 @@ async fn budget_enforces_limits_and_releases_permits() {
     assert!(budget.try_acquire(0).is_none(), "too many requests");
     assert!(budget.acquire(0, Instant::now() + Duration::from_millis(20)).await.is_none());
     drop((first, second));
-    let whole = budget.acquire(5_000, Instant::now() + Duration::from_secs(5)).await;
-    assert!(whole.is_some(), "an oversized request takes the whole budget");
+    let oversized_permit = budget.acquire(5_000, Instant::now() + Duration::from_secs(5)).await;
+    assert!(oversized_permit.is_some(), "an oversized request takes the whole budget");
     assert!(budget.try_acquire(1).is_none());
 }
 
@@ -189,17 +189,17 @@ fn options(node: u64) -> Options {
 
 async fn exchange_hello(
     dialler: Options,
-    to: u64,
+    dialled_node_id: u64,
     acceptor: Options,
 ) -> (Result<u64, String>, Result<u64, String>) {
     let (near_end, far_end) = duplex(4096);
-    let counters = Arc::<Counters>::default();
+    let counters = Arc::<TrafficCounters>::default();
     let ends = [near_end, far_end].map(split);
     let [(near_in, near_out), (far_in, far_out)] = ends;
     let near_in = FrameReader::new(near_in, FRAME_BYTES_MAX, counters.clone());
     let far_in = FrameReader::new(far_in, FRAME_BYTES_MAX, counters);
     let (dialled, accepted) = tokio::join!(
-        send_hello(near_in, near_out, &dialler, to),
+        send_hello(near_in, near_out, &dialler, dialled_node_id),
         accept_hello(far_in, far_out, &acceptor, None)
     );
     let describe = |error: HelloError| error.to_string();
@@ -210,11 +210,11 @@ async fn exchange_hello(
 }
 
 #[tokio::test]
-async fn hello_succeeds_or_both_sides_get_reason() {
+async fn handshake_succeeds_or_both_sides_learn_why_it_failed() {
     assert_eq!(exchange_hello(options(1), 2, options(2)).await, (Ok(2), Ok(1)));
     let cases = [
         (
-            Options { cluster: "stage".into(), ..options(1) },
+            Options { cluster_name: "stage".into(), ..options(1) },
             2,
             "node 1 belongs to cluster \"stage\", node 2 to cluster \"shop\"",
         ),

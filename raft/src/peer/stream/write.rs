@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use super::OutgoingFrame;
 use super::send_queue::SendQueueReceiver;
-use crate::peer::counters::{Counters, Direction};
+use crate::peer::counters::{Direction, TrafficCounters};
 
 /// Size at which a batch stops growing. This bounds the delay of an urgent frame, such as a heartbeat, which
 /// waits for at most one batch.
@@ -25,22 +25,22 @@ const COPY_BELOW_BYTES: usize = 4 << 10;
 /// Fails if a write fails or a batch takes longer than `write_timeout`.
 pub(crate) async fn write_frames<W: AsyncWrite + Unpin>(
     mut io: W,
-    mut queued: SendQueueReceiver,
+    mut send_queue: SendQueueReceiver,
     write_timeout: Duration,
-    counters: Arc<Counters>,
+    counters: Arc<TrafficCounters>,
 ) -> io::Result<()> {
     let mut batch = WriteBatch::default();
-    while let Some(frame) = queued.next().await {
+    while let Some(frame) = send_queue.next().await {
         counters.count_frame(Direction::Out, frame.kind());
         batch.push(frame);
-        while batch.bytes < BATCH_BYTES
-            && let Some(frame) = queued.try_next()
+        while batch.remaining_bytes < BATCH_BYTES
+            && let Some(frame) = send_queue.try_next()
         {
             counters.count_frame(Direction::Out, frame.kind());
             batch.push(frame);
         }
         batch.seal_tail();
-        counters.count_bytes(Direction::Out, batch.bytes);
+        counters.count_bytes(Direction::Out, batch.remaining_bytes);
         let writing = timeout(write_timeout, async {
             io.write_all_buf(&mut batch).await?;
             io.flush().await
@@ -56,16 +56,16 @@ struct WriteBatch {
     parts: VecDeque<Bytes>,
     /// Copies of the small parts that were added after the last large part.
     tail: BytesMut,
-    bytes: usize,
+    remaining_bytes: usize,
 }
 
 impl WriteBatch {
     fn push(&mut self, frame: OutgoingFrame) {
         let (head, body) = frame.into_parts();
-        self.bytes += head.len();
+        self.remaining_bytes += head.len();
         self.tail.extend_from_slice(&head);
         for part in body {
-            self.bytes += part.len();
+            self.remaining_bytes += part.len();
             if part.len() < COPY_BELOW_BYTES {
                 self.tail.extend_from_slice(&part);
             } else {
@@ -85,7 +85,7 @@ impl WriteBatch {
 
 impl Buf for WriteBatch {
     fn remaining(&self) -> usize {
-        self.bytes
+        self.remaining_bytes
     }
 
     fn chunk(&self) -> &[u8] {
@@ -101,7 +101,7 @@ impl Buf for WriteBatch {
     }
 
     fn advance(&mut self, mut count: usize) {
-        self.bytes -= count;
+        self.remaining_bytes -= count;
         while let Some(part) = self.parts.front_mut()
             && count > 0
         {

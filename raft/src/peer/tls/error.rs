@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn alert_of_an_https_listener_does_not_blame_the_certificate() {
+    fn no_application_protocol_alert_is_reported_as_client_address() {
         let alert = io::Error::other(Error::AlertReceived(AlertDescription::NoApplicationProtocol));
         assert!(matches!(HandshakeError::from(alert), HandshakeError::ClientAddress));
     }

@@ -50,9 +50,9 @@ pub(crate) fn encode_chunk(chunk: SnapshotChunk) -> FrameBody {
 }
 
 pub(crate) fn decode_chunk(mut body: Bytes) -> Result<SnapshotChunk, DecodeError> {
-    let bytes = body.len();
-    let transfer_id = body.try_get_u64_le().map_err(|_| DecodeError::Truncated { bytes })?;
-    let offset = body.try_get_u64_le().map_err(|_| DecodeError::Truncated { bytes })?;
+    let body_len = body.len();
+    let transfer_id = body.try_get_u64_le().map_err(|_| DecodeError::Truncated { bytes: body_len })?;
+    let offset = body.try_get_u64_le().map_err(|_| DecodeError::Truncated { bytes: body_len })?;
     Ok(SnapshotChunk { transfer_id, offset, bytes: body })
 }
 

@@ -89,7 +89,7 @@ fn large_payloads_are_not_copied() {
 }
 
 #[test]
-fn size_estimate_is_upper_bound() {
+fn append_size_estimate_is_upper_bound() {
     let append = sample_append();
     let bytes = body_len(&append);
     let estimated_bytes =
@@ -208,7 +208,7 @@ fn invalid_snapshots_are_rejected() {
 }
 
 /// Runs every decoder on `bytes` and ignores the results.
-fn decode_all(bytes: &Bytes) {
+fn run_all_decoders(bytes: &Bytes) {
     drop(decode_append(bytes.clone(), 1));
     drop(decode_chunk(bytes.clone()));
     drop(decode::<AppendResponse>(bytes));
@@ -237,7 +237,7 @@ fn decoders_never_panic() {
     };
     for message in &valid {
         for length in 0..message.len().min(400) {
-            decode_all(&message.slice(..length));
+            run_all_decoders(&message.slice(..length));
         }
     }
     for _ in 0..20_000 {
@@ -247,8 +247,8 @@ fn decoders_never_panic() {
             let pos = random() % bytes.len().min(200);
             bytes[pos] = random().to_le_bytes()[0];
         }
-        decode_all(&bytes.into());
+        run_all_decoders(&bytes.into());
         let noise: Vec<u8> = (0..random() % 300).map(|_| random().to_le_bytes()[0]).collect();
-        decode_all(&noise.into());
+        run_all_decoders(&noise.into());
     }
 }

@@ -72,17 +72,21 @@ pub(crate) fn leader_vote(term: u64) -> Vote {
     Vote::new_committed(term, LEADER)
 }
 
-pub(crate) fn entry(index: u64, bytes: usize) -> Entry {
-    let payload = EntryPayload::Normal(Payload::from(Bytes::from(vec![index.to_le_bytes()[0]; bytes])));
+pub(crate) fn entry(index: u64, payload_bytes: usize) -> Entry {
+    let payload =
+        EntryPayload::Normal(Payload::from(Bytes::from(vec![index.to_le_bytes()[0]; payload_bytes])));
     Entry { log_id: log_id(index), payload }
 }
 
 /// Returns an append of the entries at `indexes`. Entry 0 has no previous log id.
-pub(crate) fn append_request(indexes: std::ops::Range<u64>, bytes: usize) -> AppendEntriesRequest<RaftTypes> {
+pub(crate) fn append_request(
+    indexes: std::ops::Range<u64>,
+    payload_bytes: usize,
+) -> AppendEntriesRequest<RaftTypes> {
     AppendEntriesRequest {
         vote: leader_vote(TERM),
         prev_log_id: indexes.start.checked_sub(1).map(log_id),
-        entries: indexes.map(|index| entry(index, bytes)).collect(),
+        entries: indexes.map(|index| entry(index, payload_bytes)).collect(),
         leader_commit: None,
     }
 }
@@ -94,10 +98,10 @@ pub(crate) fn open_ended_stream(appends: Vec<AppendEntriesRequest<RaftTypes>>) -
 
 /// Opens an append stream and returns its responses once it has ended.
 pub(crate) async fn send_appends_and_collect(
-    network: &mut RaftClient<MemorySnapshot>,
+    client: &mut RaftClient<MemorySnapshot>,
     appends: AppendInputStream,
 ) -> Vec<StreamAppendResult<RaftTypes>> {
-    network.stream_append(appends, rpc_option()).await.unwrap().map(Result::unwrap).collect().await
+    client.stream_append(appends, rpc_option()).await.unwrap().map(Result::unwrap).collect().await
 }
 
 /// Yields `append` and then ends.

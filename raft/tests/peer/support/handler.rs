@@ -11,7 +11,7 @@ use raft::peer::{CallKind, CallResponder, IncomingCall, PeerRequestHandler, Refu
 use raft::types::{NodeId, RaftTypes, SnapshotMeta, Vote};
 use tokio::time::sleep;
 
-use super::state_machine::{MemorySink, MemoryStateMachine};
+use super::state_machine::{MemorySnapshotSink, MemoryStateMachine};
 
 /// Responds with the caller's id, the shard and the body.
 pub(crate) const ECHO_CALL: CallKind = CallKind(1);
@@ -78,13 +78,13 @@ impl Drop for RunningGuard<'_> {
 
 impl PeerRequestHandler for TestHandler {
     type StateMachine = MemoryStateMachine;
-    type Sink = MemorySink;
+    type Sink = MemorySnapshotSink;
 
-    fn raft(&self, shard: u16) -> Option<Raft<RaftTypes, MemoryStateMachine>> {
+    fn raft_group(&self, shard: u16) -> Option<Raft<RaftTypes, MemoryStateMachine>> {
         self.raft.lock().unwrap().clone().filter(|_| shard == HOSTED_SHARD)
     }
 
-    fn vote(&self, shard: u16) -> Option<Option<Vote>> {
+    fn latest_vote(&self, shard: u16) -> Option<Option<Vote>> {
         (shard == HOSTED_SHARD).then_some(None)
     }
 
@@ -92,8 +92,8 @@ impl PeerRequestHandler for TestHandler {
         node != JOINING_NODE
     }
 
-    async fn receive_snapshot(&self, _shard: u16, _meta: &SnapshotMeta) -> io::Result<MemorySink> {
-        Ok(MemorySink::new(self.sink_refs.clone()))
+    async fn receive_snapshot(&self, _shard: u16, _meta: &SnapshotMeta) -> io::Result<MemorySnapshotSink> {
+        Ok(MemorySnapshotSink::new(self.sink_refs.clone()))
     }
 
     fn call_inline(

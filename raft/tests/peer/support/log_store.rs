@@ -68,9 +68,9 @@ impl RaftLogStorage<RaftTypes> for MemoryLog {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> io::Result<LogState<RaftTypes>> {
-        let disk = self.contents();
-        let last = disk.entries.values().next_back().map(|entry| entry.log_id);
-        Ok(LogState { last_purged_log_id: disk.purged, last_log_id: last.or(disk.purged) })
+        let contents = self.contents();
+        let last = contents.entries.values().next_back().map(|entry| entry.log_id);
+        Ok(LogState { last_purged_log_id: contents.purged, last_log_id: last.or(contents.purged) })
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -96,9 +96,9 @@ impl RaftLogStorage<RaftTypes> for MemoryLog {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let mut disk = self.contents();
-        disk.entries.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
-        match &mut disk.pending_flushes {
+        let mut contents = self.contents();
+        contents.entries.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
+        match &mut contents.pending_flushes {
             Some(pending_flushes) => pending_flushes.push(callback),
             None => callback.io_completed(Ok(())),
         }
@@ -111,9 +111,9 @@ impl RaftLogStorage<RaftTypes> for MemoryLog {
     }
 
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
-        let mut disk = self.contents();
-        disk.entries = disk.entries.split_off(&(upto.index + 1));
-        disk.purged = Some(upto);
+        let mut contents = self.contents();
+        contents.entries = contents.entries.split_off(&(upto.index + 1));
+        contents.purged = Some(upto);
         Ok(())
     }
 }

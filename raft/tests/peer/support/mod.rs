@@ -1,7 +1,7 @@
 //! Support for the peer transport tests, including a minimal in-memory node with just enough log and state
 //! machine to run openraft.
 
-pub(crate) mod authority;
+pub(crate) mod certificate_authority;
 pub(crate) mod follower_fixture;
 pub(crate) mod handler;
 pub(crate) mod log_store;

@@ -18,7 +18,7 @@ pub(crate) struct MemoryStateMachine {
 
 #[derive(Debug, Default)]
 struct AppliedState {
-    applied: Option<LogId>,
+    last_applied: Option<LogId>,
     membership: StoredMembership,
     payloads: Vec<Bytes>,
     snapshot: Option<StoredSnapshot>,
@@ -52,7 +52,7 @@ impl RaftStateMachine<RaftTypes> for MemoryStateMachine {
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         let state = self.state();
-        Ok((state.applied, state.membership.clone()))
+        Ok((state.last_applied, state.membership.clone()))
     }
 
     async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
@@ -61,7 +61,7 @@ impl RaftStateMachine<RaftTypes> for MemoryStateMachine {
     {
         while let Some((entry, responder)) = entries.try_next().await? {
             let mut state = self.state();
-            state.applied = Some(entry.log_id);
+            state.last_applied = Some(entry.log_id);
             match entry.payload {
                 EntryPayload::Blank => {}
                 EntryPayload::Normal(payload) => state.payloads.push(payload.bytes),
@@ -83,7 +83,7 @@ impl RaftStateMachine<RaftTypes> for MemoryStateMachine {
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: MemorySnapshot) -> io::Result<()> {
         let mut state = self.state();
-        state.applied = meta.last_log_id;
+        state.last_applied = meta.last_log_id;
         state.membership = meta.last_membership.clone();
         state.payloads = decode_payloads(&snapshot.0);
         state.snapshot = Some(Snapshot { meta: meta.clone(), snapshot });
@@ -101,7 +101,8 @@ impl RaftSnapshotBuilder<RaftTypes> for MemoryStateMachine {
 
     async fn build_snapshot(&mut self) -> io::Result<StoredSnapshot> {
         let mut state = self.state();
-        let meta = SnapshotMeta { last_log_id: state.applied, last_membership: state.membership.clone() };
+        let meta =
+            SnapshotMeta { last_log_id: state.last_applied, last_membership: state.membership.clone() };
         let snapshot = Snapshot { meta, snapshot: MemorySnapshot(encode_payloads(&state.payloads)) };
         state.snapshot = Some(snapshot.clone());
         Ok(snapshot)
@@ -138,18 +139,18 @@ impl SnapshotSource for MemorySnapshot {
 /// A snapshot that is being received. Tests watch the reference count of `_alive` to detect when it is
 /// dropped.
 #[derive(Debug)]
-pub(crate) struct MemorySink {
+pub(crate) struct MemorySnapshotSink {
     bytes: BytesMut,
     _alive: Arc<()>,
 }
 
-impl MemorySink {
+impl MemorySnapshotSink {
     pub(crate) fn new(alive: Arc<()>) -> Self {
         Self { bytes: BytesMut::new(), _alive: alive }
     }
 }
 
-impl SnapshotSink for MemorySink {
+impl SnapshotSink for MemorySnapshotSink {
     type Snapshot = MemorySnapshot;
 
     async fn write(mut self, bytes: Bytes) -> io::Result<Self> {

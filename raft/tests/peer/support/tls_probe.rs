@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::TEST_TIMEOUT;
-use super::authority::CertAndKey;
+use super::certificate_authority::CertAndKey;
 
 /// ALPN protocol id of the peer protocol.
 const ALPN_PROTOCOL: &[u8] = b"flashsale-peer";

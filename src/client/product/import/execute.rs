@@ -35,8 +35,8 @@ pub(super) struct RowFailure {
 }
 
 impl ImportOutcome {
-    pub(super) fn record(&mut self, step: &PlannedProduct) {
-        match step.action {
+    pub(super) fn record(&mut self, planned: &PlannedProduct) {
+        match planned.action {
             ImportAction::Create { .. } => self.created += 1,
             ImportAction::Update { .. } => self.updated += 1,
             ImportAction::Unchanged => self.unchanged += 1,
@@ -46,18 +46,18 @@ impl ImportOutcome {
 
 pub(super) async fn run(
     api: &ApiClient,
-    steps: &[PlannedProduct],
+    planned_products: &[PlannedProduct],
     outcome: &mut ImportOutcome,
 ) -> Result<(), Error> {
-    let mut progress = ImportProgress::new("rows processed", Some(steps.len()));
+    let mut progress = ImportProgress::new("rows processed", Some(planned_products.len()));
     let is_stopped = Cell::new(false);
-    let mut results = stream::iter(steps.iter().take_while(|_| !is_stopped.get()))
-        .map(|step| async move { (step, apply_step(api, step).await) })
+    let mut results = stream::iter(planned_products.iter().take_while(|_| !is_stopped.get()))
+        .map(|planned| async move { (planned, import_product(api, planned).await) })
         .buffer_unordered(CONCURRENT_REQUESTS_MAX);
-    while let Some((step, result)) = results.next().await {
+    while let Some((planned, result)) = results.next().await {
         progress.advance(1);
         let Err(error) = result else {
-            outcome.record(step);
+            outcome.record(planned);
             continue;
         };
         // Continue only after a status that concerns a single row. Any other error, such as a lost quorum or
@@ -65,28 +65,32 @@ pub(super) async fn run(
         if !matches!(error, Error::Refused { status: 400 | 409 | 412 | 413 | 422, .. }) {
             is_stopped.set(true);
         }
-        outcome.failed.push(RowFailure { row: step.row, id: step.id.clone(), message: error.to_string() });
+        outcome.failed.push(RowFailure {
+            row: planned.row,
+            id: planned.id.clone(),
+            message: error.to_string(),
+        });
     }
     outcome.failed.sort_by_key(|failure| failure.row);
-    match steps.len() - outcome.created - outcome.updated - outcome.unchanged {
+    match planned_products.len() - outcome.created - outcome.updated - outcome.unchanged {
         0 => Ok(()),
-        remaining => Err(Error::ImportIncomplete { remaining, total: steps.len() }),
+        remaining => Err(Error::ImportIncomplete { remaining, total: planned_products.len() }),
     }
 }
 
-async fn apply_step(api: &ApiClient, step: &PlannedProduct) -> Result<(), Error> {
-    let path = product_path(&step.id, "");
-    match &step.action {
+async fn import_product(api: &ApiClient, planned: &PlannedProduct) -> Result<(), Error> {
+    let path = product_path(&planned.id, "");
+    match &planned.action {
         ImportAction::Unchanged => {}
         ImportAction::Create { product } => {
-            let call = ApiRequest::put(&path, product.clone()).header("If-None-Match", "*");
-            write_conditionally(api, call, &path, product).await?;
+            let request = ApiRequest::put(&path, product.clone()).header("If-None-Match", "*");
+            write_conditionally(api, request, &path, product).await?;
         }
         ImportAction::Update { revision, patch, adjustment, .. } => {
             if let Some(patch) = patch {
-                let call =
+                let request =
                     ApiRequest::patch(&path, patch.clone()).header("If-Match", format!("\"{revision}\""));
-                write_conditionally(api, call, &path, patch).await?;
+                write_conditionally(api, request, &path, patch).await?;
             }
             if adjustment.is_some() {
                 api.call_with_backoff(ApiRequest::post(
@@ -104,11 +108,11 @@ async fn apply_step(api: &ApiClient, step: &PlannedProduct) -> Result<(), Error>
 /// therefore counts as success if the product already matches `expected_fields`.
 async fn write_conditionally(
     api: &ApiClient,
-    call: ApiRequest,
+    request: ApiRequest,
     path: &str,
     expected_fields: &Value,
 ) -> Result<(), Error> {
-    match api.call_with_backoff(call).await {
+    match api.call_with_backoff(request).await {
         Err(conflict @ Error::Refused { status: 412, .. }) => {
             let current = api.call_with_backoff(ApiRequest::get(path)).await?.body;
             if catalog::product::diff(&current, expected_fields).is_empty() { Ok(()) } else { Err(conflict) }

@@ -9,7 +9,9 @@ use std::path::PathBuf;
 use catalog::{Catalog, ClusterState, ParseOptions, SizeLimits, StockMeaning};
 use jiff::tz::TimeZone;
 
-use crate::client::{ApiClient, ApiRequest, ClusterStatus, ConnectionArgs, Error, ListPage, Product, input};
+use crate::client::{
+    ApiClient, ApiRequest, ClusterStatus, ConnectionArgs, Error, ListPage, Product, input_file,
+};
 use crate::output;
 use crate::product_input::{
     now, parse_decimal_separator, parse_stock_meaning, parse_time, provider_charge_limits,
@@ -63,7 +65,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let opens_at = args.opens_at.map(|text| parse_time(&text, args.timezone.as_ref())).transpose();
     let options = ParseOptions {
         currency: args.currency,
-        payment: args.payment,
+        payment_mode: args.payment,
         stock: args.stock,
         opens_at: opens_at.map_err(|error| Error::Usage(format!("--opens-at: {error}")))?,
         timezone: args.timezone,
@@ -77,7 +79,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let import_error =
         |reason: &dyn std::fmt::Display| Error::Usage(format!("cannot import {}: {reason}", file.display()));
     let catalog = {
-        let bytes = input::read_file_or_stdin(&file, catalog::FILE_BYTES_MAX)
+        let bytes = input_file::read_file_or_stdin(&file, catalog::FILE_BYTES_MAX)
             .map_err(|error| import_error(&error))?;
         Catalog::parse(&bytes, options, now()).map_err(|error| import_error(&error))?
     };
@@ -86,9 +88,10 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let provider_limits =
         has_payment_provider(&api).await?.then_some(provider_charge_limits as fn(&str) -> _);
     let status: ClusterStatus = api.call_with_backoff(ApiRequest::get("/v1/cluster")).await?.json()?;
-    let shards = u16::try_from(status.shards.len()).ok().and_then(NonZeroU16::new).unwrap_or(NonZeroU16::MIN);
+    let shard_count =
+        u16::try_from(status.shards.len()).ok().and_then(NonZeroU16::new).unwrap_or(NonZeroU16::MIN);
     let plan = catalog.plan(ClusterState {
-        shards,
+        shard_count,
         products: &list_products(&api).await?,
         charge_limits: provider_limits,
     });

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use cluster::{
-    Api, ApiRequest, ApiResponse, AttemptRecord, CheckoutClient, Customer, LedgerIntent, NODES, Order, PRICE,
-    ProviderApi, ProviderSimulator, TestCard, TestRng, let_time_pass, wait_until_some,
+    Api, ApiRequest, ApiResponse, AttemptRecord, CheckoutClient, Customer, LedgerIntent, NODE_IDS, Order,
+    ProviderApi, ProviderSimulator, TestCard, TestRng, UNIT_PRICE_CENTS, let_time_pass, wait_until_some,
 };
 use serde_json::{Value, json};
 
@@ -137,7 +137,7 @@ impl OrderWorkload<'_> {
             self.send(&request.with_service_token(), rng, &[200]).await;
             self.coverage.add("edits by the shop", 1);
         }
-        (quantity, quantity * PRICE + charges_total)
+        (quantity, quantity * UNIT_PRICE_CENTS + charges_total)
     }
 
     /// Makes one to three changes to the order. The first change cycles through [`ORDER_CHANGES`] from order
@@ -229,7 +229,7 @@ impl OrderWorkload<'_> {
 
     /// Sends a request to a random node, and asserts that the response has one of the `allowed` statuses.
     async fn send(&self, request: &ApiRequest, rng: &mut TestRng, allowed: &[u16]) -> ApiResponse {
-        let response = self.api.call(rng.pick(&NODES), request).await;
+        let response = self.api.call(rng.pick(&NODE_IDS), request).await;
         assert!(allowed.contains(&response.status), "expected {allowed:?} for {request:?}: {response:?}");
         response
     }

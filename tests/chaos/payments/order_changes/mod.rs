@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 
 use cluster::invariants::check_settled_payments;
 use cluster::{
-    AvailabilityProbe, CheckoutClient, Cluster, ClusterSettings, KillCycle, KillTarget, MachineShare, NODES,
-    Product, ProviderApi, ProviderSimulator, StockSampler, TestRng, env_number, wait_until_empty,
+    AvailabilityProbe, CheckoutClient, Cluster, ClusterSettings, KillCycle, KillTarget, MachineShare,
+    NODE_IDS, Product, ProviderApi, ProviderSimulator, StockSampler, TestRng, env_number, wait_until_empty,
 };
 use futures_util::future::join_all;
 use serde_json::json;
@@ -52,7 +52,7 @@ const PROVIDER_FAULTS: [(&str, &str, f64); 15] = [
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn changed_orders_match_provider_after_lost_webhooks_and_kills() {
-    let payments = env_number("FLASHSALE_PAYMENTS").unwrap_or(DEFAULT_PAYMENT_COUNT);
+    let payment_count = env_number("FLASHSALE_PAYMENTS").unwrap_or(DEFAULT_PAYMENT_COUNT);
     let settings = ClusterSettings {
         event_poll_interval: Some("1s"),
         machine_share: MachineShare::Half,
@@ -62,7 +62,7 @@ async fn changed_orders_match_provider_after_lost_webhooks_and_kills() {
     let provider = ProviderSimulator::start(&cluster, &fault_script()).await;
     cluster.start_all().await;
     let started_at = Instant::now();
-    let (products, samplers) = create_products(&cluster, payments as u64 * QUANTITY_MAX).await;
+    let (products, samplers) = create_products(&cluster, payment_count as u64 * QUANTITY_MAX).await;
     let workload = OrderWorkload {
         api: cluster.api.clone(),
         checkout: CheckoutClient::new(&cluster),
@@ -72,7 +72,7 @@ async fn changed_orders_match_provider_after_lost_webhooks_and_kills() {
         seed: cluster.seed,
         coverage: ActionCoverage::default(),
     };
-    let paid_orders = run_rounds(&mut cluster, &workload, payments).await;
+    let paid_orders = run_rounds(&mut cluster, &workload, payment_count).await;
     cluster.wait_until_ready().await;
 
     wait_until_empty("every order matches the ledger", SETTLE_TIMEOUT, || {
@@ -84,9 +84,12 @@ async fn changed_orders_match_provider_after_lost_webhooks_and_kills() {
     let product_ids: Vec<&str> = products.iter().map(String::as_str).collect();
     check_settled_payments(&cluster, &provider, &product_ids, &records).await;
     verification::check_alarms(&workload).await;
-    let reconciled = cluster.run_cli(&NODES, "reconcile --config cluster.toml").await;
+    let reconciled = cluster.run_cli(&NODE_IDS, "reconcile --config cluster.toml").await;
     reconciled.assert_success();
-    assert!(reconciled.stdout.starts_with(&format!("no differences: {payments} orders")), "{reconciled:?}");
+    assert!(
+        reconciled.stdout.starts_with(&format!("no differences: {payment_count} orders")),
+        "{reconciled:?}"
+    );
 
     let fault_counts = provider.fault_counts();
     workload.coverage.add("lost webhooks", fault_counts[0] + fault_counts[1]);
@@ -120,12 +123,16 @@ async fn create_products(cluster: &Cluster, stock: u64) -> (Vec<String>, Vec<Sto
     (ids, samplers)
 }
 
-async fn run_rounds(cluster: &mut Cluster, workload: &OrderWorkload<'_>, payments: usize) -> Vec<PaidOrder> {
+async fn run_rounds(
+    cluster: &mut Cluster,
+    workload: &OrderWorkload<'_>,
+    payment_count: usize,
+) -> Vec<PaidOrder> {
     let mut probe = AvailabilityProbe::start(cluster).await;
     let mut rng = TestRng::new(cluster.seed, u64::MAX);
     let (mut finished, mut paid) = (Vec::new(), Vec::new());
-    for round in 0..=payments.div_ceil(PAYMENTS_PER_KILL_CYCLE) {
-        let numbers = (round * PAYMENTS_PER_KILL_CYCLE..payments).take(PAYMENTS_PER_KILL_CYCLE);
+    for round in 0..=payment_count.div_ceil(PAYMENTS_PER_KILL_CYCLE) {
+        let numbers = (round * PAYMENTS_PER_KILL_CYCLE..payment_count).take(PAYMENTS_PER_KILL_CYCLE);
         // The leader of shard 0 polls the provider's events. Adding 2 makes round 1 kill that leader. Round 1
         // is the first round that changes orders.
         let shard = (round + 2) % workload.products.len();

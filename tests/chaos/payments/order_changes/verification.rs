@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use cluster::invariants::order_charges;
-use cluster::{ApiRequest, AttemptRecord, LedgerIntent, NODES, Order, let_time_pass, list_orders};
+use cluster::{ApiRequest, AttemptRecord, LedgerIntent, NODE_IDS, Order, let_time_pass, list_orders};
 use serde_json::Value;
 
 use super::actions::{OrderWorkload, PaidOrder};
@@ -59,21 +59,21 @@ impl ActionCoverage {
 async fn fetch_orders(workload: &OrderWorkload<'_>) -> Option<Vec<Order>> {
     let mut orders = Vec::new();
     for product in workload.products {
-        orders.extend(list_orders(&workload.api, NODES[0], product).await?);
+        orders.extend(list_orders(&workload.api, NODE_IDS[0], product).await?);
     }
     Some(orders)
 }
 
 async fn fetch_refunds(workload: &OrderWorkload<'_>, order: &str) -> Vec<Value> {
     let request = ApiRequest::get(format!("/v1/orders/{order}/refunds")).with_admin_token();
-    workload.api.call(NODES[0], &request).await.body["data"].as_array().expect("JSON array").clone()
+    workload.api.call(NODE_IDS[0], &request).await.body["data"].as_array().expect("JSON array").clone()
 }
 
 /// Lists what has not settled yet: refunds that will still change, unfinished payment tasks, and orders that
 /// differ from the provider's ledger.
 pub(super) async fn list_unsettled(workload: &OrderWorkload<'_>) -> Vec<String> {
     let_time_pass(CHECK_INTERVAL).await;
-    let tasks = workload.api.payment_task_count(&NODES).await;
+    let tasks = workload.api.payment_task_count(&NODE_IDS).await;
     let ledger = workload.provider.ledger();
     let changing = ledger.iter().filter(|intent| !intent.refund_transition_times.is_empty());
     let mut unsettled: Vec<String> =
@@ -106,7 +106,7 @@ fn has_same_refunds(intent: &LedgerIntent, refunds: &[Value]) -> bool {
     let maybe_refused =
         refunds.iter().filter(|refund| refund["status"] == "failed" && refund["source"] == "api");
     refunds.iter().all(|refund| refund["status"] != "pending")
-        && succeeded.filter_map(|refund| refund["amount"].as_i64()).sum::<i64>() == intent.refunded
+        && succeeded.filter_map(|refund| refund["amount"].as_i64()).sum::<i64>() == intent.refunded_amount
         && (refunds.len() - maybe_refused.count()..=refunds.len()).contains(&intent.refund_count)
 }
 
@@ -175,7 +175,7 @@ pub(super) async fn check_alarms(workload: &OrderWorkload<'_>) {
     let is_open =
         |intent: &&LedgerIntent| intent.disputes.iter().any(|(_, status)| status == "needs_response");
     let open = workload.provider.ledger().iter().filter(is_open).count() as u64;
-    for node in NODES {
+    for node in NODE_IDS {
         assert_eq!(
             workload.api.metric_sum(node, "flashsale_disputes_open", "").await,
             Some(open),

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::intent::LedgerIntent;
+use crate::ledger_intent::LedgerIntent;
 
 /// Reports duplicate charges and charges without a reservation.
 pub fn violations(ledger: &[LedgerIntent]) -> Vec<String> {
@@ -26,7 +26,7 @@ mod tests {
     use simulator::IntentStatus::{Canceled, Succeeded};
 
     use super::*;
-    use crate::intent::test_intent;
+    use crate::ledger_intent::test_intent;
 
     #[test]
     fn detects_duplicate_and_orphan_charges() {

@@ -13,10 +13,10 @@ use super::{
 use crate::api::ShardState;
 use crate::attempt_record::{AttemptOutcome, AttemptRecord, HoldState, count_ambiguous, count_granted};
 use crate::client::ApiRequest;
+use crate::failure_report::assert_no_violations;
 use crate::local_cluster::Cluster;
 use crate::order::{Order, list_orders};
 use crate::provider::ProviderSimulator;
-use crate::report::assert_no_violations;
 use crate::wait::{wait_until, wait_until_some};
 
 /// Time allowed for an audit, a status request, or replicas to catch up.
@@ -33,14 +33,16 @@ pub async fn check_all_invariants(cluster: &Cluster, records: &[AttemptRecord]) 
 
 /// Checks the cluster's state against the responses that the test's clients received (`records`).
 pub async fn check_cluster_state(cluster: &Cluster, records: &[AttemptRecord]) {
-    let (granted, ambiguous) = (count_granted(records), count_ambiguous(records));
-    cluster.timeline.record(format!("{} attempts, {granted} granted, {ambiguous} ambiguous", records.len()));
+    let (granted_count, ambiguous_count) = (count_granted(records), count_ambiguous(records));
+    cluster
+        .timeline
+        .record(format!("{} attempts, {granted_count} granted, {ambiguous_count} ambiguous", records.len()));
     wait_until_caught_up(cluster).await;
     // Make all requests before comparing. Comparing many records is slow, and would stall the test's network
     // proxies, which run on this thread.
-    let lookups = durability::read_granted_reservations(&cluster.api, records).await;
+    let reservation_lookups = durability::read_granted_reservations(&cluster.api, records).await;
     let members = cluster.api.client.members();
-    let replicas = replica_count(cluster).await;
+    let expected_replica_count = replica_count(cluster).await;
     let mut audits = Vec::new();
     for &node in &members {
         let audit =
@@ -48,17 +50,21 @@ pub async fn check_cluster_state(cluster: &Cluster, records: &[AttemptRecord]) {
         audits.push((node, audit));
     }
     let mut violations = unknown_outcomes(records);
-    violations.extend(idempotency::shared_reservations(records));
-    violations.extend(durability::violations(records, &lookups));
+    violations.extend(idempotency::shared_reservation_violations(records));
+    violations.extend(durability::violations(records, &reservation_lookups));
     let products: BTreeSet<&str> = records.iter().map(|record| record.product.as_str()).collect();
     for (node, audit) in audits {
         violations.extend(clean_audit::violations(node, &audit));
-        violations.extend(replica_hashes::violations(&audit, usize::from(cluster.shard_count()), replicas));
+        violations.extend(replica_hashes::violations(
+            &audit,
+            usize::from(cluster.shard_count()),
+            expected_replica_count,
+        ));
         for product in &products {
             let units = audited_units(&audit, node, product);
             let units =
                 units.unwrap_or_else(|| panic!("the audit of node {node} does not include {product}"));
-            if let Some(mismatch) = unit_counts::violation(records, product, units) {
+            if let Some(mismatch) = unit_counts::find_violation(records, product, units) {
                 violations.extend(
                     unit_counts::unacknowledged_reservations(&cluster.api, node, product, records).await,
                 );
@@ -90,18 +96,18 @@ pub fn unknown_outcomes(records: &[AttemptRecord]) -> Vec<String> {
 /// Waits until every replica has applied all acknowledged writes.
 pub async fn wait_until_caught_up(cluster: &Cluster) {
     let members = cluster.api.client.members();
-    let replicas = replica_count(cluster).await;
+    let expected_replica_count = replica_count(cluster).await;
     let read_shards = || cluster.api.shards(members[0]);
     let last_index = |shard: &ShardState| shard.replicas.iter().map(|replica| replica.last_log_index).max();
     let shards = wait_until_some("a node reports its shards", WAIT_TIMEOUT, read_shards).await;
-    let targets: Vec<u64> = shards.iter().map(|shard| last_index(shard).unwrap_or(0)).collect();
+    let target_indexes: Vec<u64> = shards.iter().map(|shard| last_index(shard).unwrap_or(0)).collect();
     wait_until("every replica has caught up", WAIT_TIMEOUT, || async {
         let shards = read_shards().await.unwrap_or_default();
         let is_caught_up = |(shard, target): (&ShardState, &u64)| {
-            shard.replicas.len() == replicas
+            shard.replicas.len() == expected_replica_count
                 && shard.replicas.iter().all(|replica| replica.applied_index >= *target)
         };
-        !shards.is_empty() && shards.iter().zip(&targets).all(is_caught_up)
+        !shards.is_empty() && shards.iter().zip(&target_indexes).all(is_caught_up)
     })
     .await;
 }
@@ -143,8 +149,8 @@ pub async fn check_settled_payments(
     products: &[&str],
     records: &[AttemptRecord],
 ) {
-    let lookups = durability::read_granted_reservations(&cluster.api, records).await;
-    let mut violations = payment_completion::violations(records, &lookups);
+    let reservation_lookups = durability::read_granted_reservations(&cluster.api, records).await;
+    let mut violations = payment_completion::violations(records, &reservation_lookups);
     let mut orders_by_node = Vec::new();
     for node in cluster.api.client.members() {
         let mut orders = Vec::new();

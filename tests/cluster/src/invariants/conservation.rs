@@ -32,24 +32,24 @@ impl StockSample {
         }
     }
 
-    fn units(&self) -> [u64; 4] {
+    fn unit_counts(&self) -> [u64; 4] {
         [self.total, self.available, self.held, self.sold]
     }
 }
 
 /// Checks `samples`. Every product is expected to have `stock` units.
-pub fn violations(samples: &[StockSample], stock: u64) -> Vec<String> {
+pub fn violations(samples: &[StockSample], total_stock: u64) -> Vec<String> {
     let mut violations = Vec::new();
     let mut by_version: HashMap<(&str, u64), &StockSample> = HashMap::new();
     for sample in samples {
-        if sample.held + sample.sold > stock {
+        if sample.held + sample.sold > total_stock {
             violations.push(format!("oversold (I1): {sample:?}"));
         }
-        if sample.available + sample.held + sample.sold != stock || sample.total != stock {
-            violations.push(format!("conservation (I2): units do not add up to {stock}: {sample:?}"));
+        if sample.available + sample.held + sample.sold != total_stock || sample.total != total_stock {
+            violations.push(format!("conservation (I2): units do not add up to {total_stock}: {sample:?}"));
         }
         let first = by_version.entry((&sample.product, sample.version)).or_insert(sample);
-        if first.units() != sample.units() {
+        if first.unit_counts() != sample.unit_counts() {
             violations.push(format!(
                 "replica agreement (I8): stock differs at the same version: {first:?} and {sample:?}"
             ));

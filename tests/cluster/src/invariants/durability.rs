@@ -12,8 +12,8 @@ use crate::wait::wait_until_some;
 /// Time allowed for a read, including any leader election that delays it.
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum number of reservations for which every node is queried.
-const ALL_NODES_READ_RESERVATIONS_MAX: usize = 1_000;
-const CONCURRENCY: usize = 16;
+const FULL_CHECK_RESERVATIONS_MAX: usize = 1_000;
+const CONCURRENT_READS_MAX: usize = 16;
 
 /// Result of reading a reservation from one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub struct ReservationLookup {
 /// Read results by reservation id and node.
 pub type ReservationLookups = HashMap<(String, u64), ReservationLookup>;
 
-/// Reads every granted reservation from every node. If there are more than `ALL_NODES_READ_RESERVATIONS_MAX`
+/// Reads every granted reservation from every node. If there are more than `FULL_CHECK_RESERVATIONS_MAX`
 /// reservations, reads each from only one node.
 pub async fn read_granted_reservations(api: &Api, records: &[AttemptRecord]) -> ReservationLookups {
     let granted: Vec<_> = records
@@ -34,7 +34,7 @@ pub async fn read_granted_reservations(api: &Api, records: &[AttemptRecord]) -> 
         .filter_map(|record| Some((record.reservation()?.to_owned(), record.buyer.clone())))
         .collect();
     let members = api.client.members();
-    let nodes_per_read = if granted.len() > ALL_NODES_READ_RESERVATIONS_MAX { 1 } else { members.len() };
+    let nodes_per_read = if granted.len() > FULL_CHECK_RESERVATIONS_MAX { 1 } else { members.len() };
     let reads = granted.into_iter().enumerate().flat_map(|(index, (id, buyer))| {
         let nodes = members.clone().into_iter().cycle().skip(index % members.len()).take(nodes_per_read);
         nodes.map(move |node| (id.clone(), buyer.clone(), node)).collect::<Vec<_>>()
@@ -43,13 +43,12 @@ pub async fn read_granted_reservations(api: &Api, records: &[AttemptRecord]) -> 
         let lookup = read_reservation(api, &id, &buyer, node).await;
         ((id, node), lookup)
     });
-    lookups.buffer_unordered(CONCURRENCY).collect().await
+    lookups.buffer_unordered(CONCURRENT_READS_MAX).collect().await
 }
 
 async fn read_reservation(api: &Api, id: &str, buyer: &str, node: u64) -> ReservationLookup {
     wait_until_some("a node responds to a read", READ_TIMEOUT, || async move {
-        let response =
-            api.reservation(node, id, buyer).await.ok().filter(|response| response.is_definite())?;
+        let response = api.reservation(node, id, buyer).await.ok().filter(|response| response.is_final())?;
         let (status, order) =
             (response.str_field("status").to_owned(), response.str_field("order_id").to_owned());
         Some(ReservationLookup { http_status: response.status, status, order })
@@ -88,12 +87,12 @@ pub fn violations(records: &[AttemptRecord], lookups: &ReservationLookups) -> Ve
 mod tests {
     use super::*;
     use crate::attempt_record::{HoldState, granted_outcome, test_record};
-    use crate::settings::NODES;
+    use crate::settings::NODE_IDS;
 
     fn lookups_on_all_nodes(status: &str, order: &str) -> ReservationLookups {
         let lookup =
             ReservationLookup { http_status: 200, status: status.to_owned(), order: order.to_owned() };
-        NODES.map(|node| (("r".to_owned(), node), lookup.clone())).into()
+        NODE_IDS.map(|node| (("r".to_owned(), node), lookup.clone())).into()
     }
 
     #[test]

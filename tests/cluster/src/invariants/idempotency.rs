@@ -5,11 +5,11 @@ use std::collections::HashMap;
 
 use futures_util::StreamExt;
 
-use crate::api::{Api, ReserveAttempt};
+use crate::api::{Api, ReservationRequest};
 use crate::attempt_record::{AttemptOutcome, AttemptRecord};
 use crate::client::ApiResponse;
 
-const CONCURRENCY: usize = 8;
+const CONCURRENT_RESENDS_MAX: usize = 8;
 /// Maximum number of granted requests to resend. Resending all would double the duration of a long test.
 const RESENT_GRANTS_MAX: usize = 200;
 
@@ -33,11 +33,14 @@ pub async fn resend(api: &Api, records: &[AttemptRecord]) -> Vec<ResentAttempt> 
         .chain(granted.filter(|record| !record.is_ambiguous));
     let selected = ambiguous_refusals.chain(ambiguous_first.take(RESENT_GRANTS_MAX)).cloned();
     let sends = selected.zip(api.client.members().into_iter().cycle()).map(|(record, node)| async move {
-        let attempt = ReserveAttempt::new(&record.product, &record.buyer, &record.key);
+        let attempt = ReservationRequest::new(&record.product, &record.buyer, &record.idempotency_key);
         let result = api.send_with_retry(node, &attempt.request()).await;
         ResentAttempt { record, response: result.response }
     });
-    futures_util::stream::iter(sends.collect::<Vec<_>>()).buffer_unordered(CONCURRENCY).collect().await
+    futures_util::stream::iter(sends.collect::<Vec<_>>())
+        .buffer_unordered(CONCURRENT_RESENDS_MAX)
+        .collect()
+        .await
 }
 
 /// Checks the responses to resent requests.
@@ -72,7 +75,7 @@ pub fn violations(resent: &[ResentAttempt]) -> Vec<String> {
 }
 
 /// Reports reservations that were granted to more than one request.
-pub fn shared_reservations(records: &[AttemptRecord]) -> Vec<String> {
+pub fn shared_reservation_violations(records: &[AttemptRecord]) -> Vec<String> {
     let mut owners: HashMap<&str, &AttemptRecord> = HashMap::new();
     let mut violations = Vec::new();
     for record in records {
@@ -122,7 +125,7 @@ mod tests {
         let record = |buyer: &str, reservation: &str| {
             test_record(buyer, granted_outcome(reservation), HoldState::Held)
         };
-        assert!(shared_reservations(&[record("a", "r1"), record("b", "r2")]).is_empty());
-        assert_eq!(shared_reservations(&[record("a", "r1"), record("b", "r1")]).len(), 1);
+        assert!(shared_reservation_violations(&[record("a", "r1"), record("b", "r2")]).is_empty());
+        assert_eq!(shared_reservation_violations(&[record("a", "r1"), record("b", "r1")]).len(), 1);
     }
 }

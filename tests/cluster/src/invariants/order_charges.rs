@@ -7,29 +7,29 @@
 
 use std::collections::HashMap;
 
-use crate::intent::LedgerIntent;
+use crate::ledger_intent::LedgerIntent;
 use crate::order::Order;
 
 /// Compares the provider's payment intents (`ledger`) with the orders, and describes each mismatch.
 pub fn violations(ledger: &[LedgerIntent], orders: &[Order]) -> Vec<String> {
-    let by_payment: HashMap<&str, &Order> =
+    let orders_by_payment_id: HashMap<&str, &Order> =
         orders.iter().map(|order| (order.payment_id.as_str(), order)).collect();
-    let by_id: HashMap<&str, &LedgerIntent> =
+    let intents_by_id: HashMap<&str, &LedgerIntent> =
         ledger.iter().map(|intent| (intent.id.as_str(), intent)).collect();
     let mut violations = Vec::new();
-    if by_payment.len() != orders.len() {
+    if orders_by_payment_id.len() != orders.len() {
         violations.push("charges and orders (I5): two orders share a charge".to_owned());
     }
     for intent in ledger {
         if intent.is_uncaptured() {
             violations.push(format!("charges and orders (I5): uncaptured authorization: {intent:?}"));
         }
-        if intent.net_captured() > 0 && !by_payment.contains_key(intent.id.as_str()) {
+        if intent.net_captured() > 0 && !orders_by_payment_id.contains_key(intent.id.as_str()) {
             violations.push(format!("charges and orders (I5): charge without an order: {intent:?}"));
         }
     }
     for order in orders {
-        let intent = by_id.get(order.payment_id.as_str());
+        let intent = intents_by_id.get(order.payment_id.as_str());
         if !intent.is_some_and(|intent| is_paid_by(order, intent)) {
             violations.push(format!(
                 "charges and orders (I5): order does not match its charge: {order:?}, {intent:?}"
@@ -53,7 +53,7 @@ fn is_paid_by(order: &Order, intent: &LedgerIntent) -> bool {
     order.reservation == intent.reservation
         && (order.capture_status.as_str(), order.status.as_str()) == ("captured", status)
         && (order.amount, order.captured_amount, order.refunded_amount)
-            == (intent.amount, intent.captured, intent.refunded)
+            == (intent.amount, intent.captured_amount, intent.refunded_amount)
         && order
             .dispute
             .as_ref()
@@ -65,7 +65,7 @@ mod tests {
     use simulator::IntentStatus::{Canceled, RequiresCapture, Succeeded};
 
     use super::*;
-    use crate::intent::test_intent;
+    use crate::ledger_intent::test_intent;
 
     fn order(reservation: &str, refunded_amount: i64, status: &str, capture: &str) -> Order {
         Order {

@@ -27,7 +27,7 @@ mod tests {
     use crate::invariants::durability::ReservationLookup;
 
     #[test]
-    fn detects_stuck_payment() {
+    fn paying_reservation_is_violation_unless_abandoned() {
         let lookup = |status: &str| ReservationLookup {
             http_status: 200,
             status: status.to_owned(),

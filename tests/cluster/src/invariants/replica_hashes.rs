@@ -6,23 +6,24 @@ use serde_json::Value;
 
 /// Checks the state hashes in `audit`, a response of the cluster's audit endpoint. It must cover the expected
 /// numbers of shards and replicas, and the hashes of each shard must match.
-pub fn violations(audit: &Value, shards: usize, replicas: usize) -> Vec<String> {
-    let compared = audit["shards"].as_array().cloned().unwrap_or_default();
+pub fn violations(audit: &Value, shard_count: usize, replica_count: usize) -> Vec<String> {
+    let compared_shards = audit["shards"].as_array().cloned().unwrap_or_default();
     let mut violations = Vec::new();
-    if compared.len() != shards {
+    if compared_shards.len() != shard_count {
         violations.push(format!(
-            "replica agreement (I8): expected {shards} shards, but {} were compared",
-            compared.len()
+            "replica agreement (I8): expected {shard_count} shards, but {} were compared",
+            compared_shards.len()
         ));
     }
-    for shard in &compared {
+    for shard in &compared_shards {
         let hashes: Vec<&Value> = shard["hashes"].as_array().into_iter().flatten().collect();
-        let distinct: BTreeSet<&str> = hashes.iter().filter_map(|hash| hash["hash"].as_str()).collect();
-        if shard["index"].is_null() || hashes.len() < replicas {
+        let distinct_hashes: BTreeSet<&str> =
+            hashes.iter().filter_map(|hash| hash["hash"].as_str()).collect();
+        if shard["index"].is_null() || hashes.len() < replica_count {
             violations.push(format!(
-                "replica agreement (I8): fewer than {replicas} replicas were compared: {shard}"
+                "replica agreement (I8): fewer than {replica_count} replicas were compared: {shard}"
             ));
-        } else if distinct.len() != 1 {
+        } else if distinct_hashes.len() != 1 {
             violations.push(format!("replica agreement (I8): replicas differ: {shard}"));
         }
     }

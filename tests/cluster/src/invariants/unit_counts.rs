@@ -16,7 +16,7 @@ pub struct UnitCounts {
 
 /// Compares a product's final `units` with the clients' `records`, and describes any mismatch. `records` must
 /// cover every reservation request for the product.
-pub fn violation(records: &[AttemptRecord], product: &str, units: UnitCounts) -> Option<String> {
+pub fn find_violation(records: &[AttemptRecord], product: &str, units: UnitCounts) -> Option<String> {
     let (mut min, mut max) = (UnitCounts::default(), UnitCounts::default());
     for record in records.iter().filter(|record| record.product == product) {
         let (certain, possible) = unit_bounds(record);
@@ -83,7 +83,7 @@ mod tests {
             test_record("c", refused, HoldState::Held),
         ];
         let is_valid = |records: &[AttemptRecord], held, sold| {
-            violation(records, "shoe", UnitCounts { held, sold }).is_none()
+            find_violation(records, "shoe", UnitCounts { held, sold }).is_none()
         };
         assert!(is_valid(&records, 1, 1));
         assert!(!is_valid(&records, 2, 1), "delayed duplicate");

@@ -12,7 +12,7 @@ use super::value_history::ValueHistory;
 /// The history of held and purchased units per product and buyer.
 #[derive(Debug, Default)]
 pub(crate) struct BuyerLimitCheck {
-    units: BTreeMap<(ProductId, BuyerId), ValueHistory<u64>>,
+    units_by_buyer: BTreeMap<(ProductId, BuyerId), ValueHistory<u64>>,
     /// The units that each reservation has added to `units`.
     units_by_reservation: BTreeMap<ReservationId, u32>,
     restocks: RestockTracker,
@@ -36,12 +36,12 @@ impl BuyerLimitCheck {
 
     fn add_units(&mut self, index: u64, product: &ProductId, buyer: &BuyerId, delta: i64) {
         let key = (product.clone(), buyer.clone());
-        let versions = self.units.entry(key.clone()).or_default();
-        if versions.latest().is_none() {
-            versions.push(0, 0);
+        let history = self.units_by_buyer.entry(key.clone()).or_default();
+        if history.latest().is_none() {
+            history.push(0, 0);
         }
-        let before = versions.latest().copied().unwrap_or(0);
-        versions.push(index, before.saturating_add_signed(delta));
+        let before = history.latest().copied().unwrap_or(0);
+        history.push(index, before.saturating_add_signed(delta));
         self.changed_keys.insert(key);
     }
 
@@ -60,7 +60,7 @@ impl BuyerLimitCheck {
 
     /// Returns the history of a buyer's units of a product, or `None` if the buyer never had any.
     pub(super) fn units_of(&self, product: &ProductId, buyer: &BuyerId) -> Option<&ValueHistory<u64>> {
-        self.units.get(&(product.clone(), buyer.clone()))
+        self.units_by_buyer.get(&(product.clone(), buyer.clone()))
     }
 }
 

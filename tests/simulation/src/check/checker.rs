@@ -21,11 +21,11 @@ use super::inventory::InventoryCheck;
 use super::lanes::LaneCheck;
 use super::membership::MembershipCheck;
 use super::payments::PaymentCheck;
-use super::reference::ReferenceShard;
+use super::reference_shard::ReferenceShard;
 use super::waiting_lists::WaitingListCheck;
-use super::{coverage, edits};
+use super::{coverage, reservation_edits};
 use crate::clock::SimClock;
-use crate::receiver::{Delivery, ReceiverPlan};
+use crate::event_receiver::{Delivery, ReceiverPlan};
 use crate::timeline::RunTimeline;
 
 /// Maximum number of violations kept. The earliest violations are the most informative.
@@ -52,15 +52,15 @@ impl InvariantChecker {
     pub(crate) fn new(
         clock: SimClock,
         timeline: Rc<RunTimeline>,
-        shards: u16,
-        receiver: ReceiverPlan,
+        shard_count: u16,
+        receiver_plan: ReceiverPlan,
     ) -> InvariantChecker {
-        let shards = (0..shards).map(ShardId);
+        let shards = (0..shard_count).map(ShardId);
         InvariantChecker {
             clock,
             timeline,
             reference_shards: shards.clone().map(|shard| (shard, ReferenceShard::new(shard))).collect(),
-            delivery: shards.clone().map(|shard| (shard, DeliveryCheck::new(shard, receiver))).collect(),
+            delivery: shards.clone().map(|shard| (shard, DeliveryCheck::new(shard, receiver_plan))).collect(),
             membership: MembershipCheck::new(shards.clone()),
             lanes: LaneCheck::default(),
             inventory: shards.map(|shard| (shard, InventoryCheck::default())).collect(),
@@ -225,11 +225,11 @@ impl InvariantChecker {
                 let inventory = self.inventory.get_mut(&shard).expect("every shard has an inventory check");
                 violations.extend(inventory.violations(&effects.events, &effects.changed_products));
                 violations.extend(self.fairness.violations(shard, &effects));
-                violations.extend(self.expiry.violations(now, &effects.events));
-                violations.extend(edits::violations(&effects));
-                coverage::counters(&effects).for_each(|counter| self.timeline.increment(counter));
+                violations.extend(self.expiry.check_events(now, &effects.events));
+                violations.extend(reservation_edits::violations(&effects));
+                coverage::counters_for_entry(&effects).for_each(|counter| self.timeline.increment(counter));
                 self.payments.on_events(&effects.events);
-                violations.extend(self.lanes.violations(
+                violations.extend(self.lanes.check_entry(
                     now,
                     (shard, log_id.index),
                     &effects,
@@ -239,8 +239,11 @@ impl InvariantChecker {
                 self.lanes.record_terms(reference.state());
                 let delivery = self.delivery.get_mut(&shard).expect("every shard has a delivery check");
                 violations.extend(delivery.on_entry(reference));
-                let access = reference.waiting_list_check.as_mut().zip(batch);
-                match access.map(|(access, batch)| access.on_batch(log_id.index, batch)).transpose() {
+                let check_and_batch = reference.waiting_list_check.as_mut().zip(batch);
+                match check_and_batch
+                    .map(|(waiting_list_check, batch)| waiting_list_check.on_batch(log_id.index, batch))
+                    .transpose()
+                {
                     Ok(counters) => {
                         counters.into_iter().flatten().for_each(|name| self.timeline.increment(name))
                     }

@@ -8,7 +8,7 @@ use engine::view::RefundStatus;
 use engine::waiting_lists::WaitingListCommand;
 use engine::{Command, Event, EventPayload, Outcome};
 
-use super::reference::EntryEffects;
+use super::reference_shard::EntryEffects;
 
 /// Counters that must be incremented at least once per 50 runs. They cover replica placement, cluster changes
 /// and stock lanes. A lane is one shard's share of a product's stock.
@@ -43,11 +43,11 @@ const RARE_COUNTERS: [&str; 6] = [
 
 /// Returns the names of the counters that are too low for that many runs. The minimums assume the
 /// simulation's default options.
-pub(crate) fn missing_counters(counts: &BTreeMap<String, u64>, seeds: u64) -> Vec<&'static str> {
+pub(crate) fn counters_below_minimum(counts: &BTreeMap<String, u64>, run_count: u64) -> Vec<&'static str> {
     let required = COMMON_COUNTERS
-        .map(|name| (name, seeds / 50))
+        .map(|name| (name, run_count / 50))
         .into_iter()
-        .chain(RARE_COUNTERS.map(|name| (name, seeds / 200)));
+        .chain(RARE_COUNTERS.map(|name| (name, run_count / 200)));
     required
         .filter(|&(name, min)| counts.get(name).copied().unwrap_or(0) < min)
         .map(|(name, _)| name)
@@ -55,7 +55,7 @@ pub(crate) fn missing_counters(counts: &BTreeMap<String, u64>, seeds: u64) -> Ve
 }
 
 /// Returns the names of the counters to increment for an applied Raft log entry.
-pub(super) fn counters(effects: &EntryEffects<'_>) -> impl Iterator<Item = &'static str> {
+pub(super) fn counters_for_entry(effects: &EntryEffects<'_>) -> impl Iterator<Item = &'static str> {
     let applied = effects.batch.proposals.iter().zip(&effects.outcomes);
     let done = applied.filter(|(_, outcome)| matches!(outcome, Outcome::Done(_)));
     let commands = done.filter_map(|(proposal, _)| command_counter(&proposal.command));

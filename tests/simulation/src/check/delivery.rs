@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use engine::{ConsumerName, ShardId};
 
-use super::reference::ReferenceShard;
-use crate::receiver::{Delivery, ReceiverPlan};
+use super::reference_shard::ReferenceShard;
+use crate::event_receiver::{Delivery, ReceiverPlan};
 use crate::timeline::RunTimeline;
 
 /// The receiver's progress on one shard.

@@ -64,7 +64,7 @@ impl ExpiryCheck {
     }
 
     /// Processes events applied at `now` and returns any violations.
-    pub(crate) fn violations(&mut self, now: u64, events: &[Event]) -> Vec<String> {
+    pub(crate) fn check_events(&mut self, now: u64, events: &[Event]) -> Vec<String> {
         let mut violations = Vec::new();
         for event in events {
             let EventPayload::Reservation(view) = &event.payload else { continue };
@@ -170,7 +170,7 @@ mod tests {
     fn expiry_check_with_hold(hold: &ReservationView) -> ExpiryCheck {
         let mut check = ExpiryCheck { healthy_since: Some(0), ..ExpiryCheck::default() };
         check.on_request(hold.id, 0);
-        assert!(check.violations(0, &[reservation_event(0, hold.clone())]).is_empty());
+        assert!(check.check_events(0, &[reservation_event(0, hold.clone())]).is_empty());
         check
     }
 
@@ -179,12 +179,15 @@ mod tests {
         let is_valid = |deadline, now| {
             let hold = sample_reservation(1, ReservationStatus::Held);
             let mut check = expiry_check_with_hold(&hold);
-            check.violations(
+            check.check_events(
                 100,
                 &[reservation_event(100, ReservationView { expires_at: UnixMillis(deadline), ..hold })],
             );
             check
-                .violations(now, &[reservation_event(now, sample_reservation(1, ReservationStatus::Expired))])
+                .check_events(
+                    now,
+                    &[reservation_event(now, sample_reservation(1, ReservationStatus::Expired))],
+                )
                 .is_empty()
         };
         assert!(is_valid(9_000, 9_000) && is_valid(3_000, 3_000));
@@ -198,9 +201,12 @@ mod tests {
     fn hold_that_the_shard_created_must_expire_on_time() {
         let is_valid = |now| {
             let mut check = expiry_check_with_hold(&sample_reservation(1, ReservationStatus::Held));
-            check.violations(100, &[reservation_event(0, sample_reservation(2, ReservationStatus::Held))]);
+            check.check_events(100, &[reservation_event(0, sample_reservation(2, ReservationStatus::Held))]);
             check
-                .violations(now, &[reservation_event(now, sample_reservation(2, ReservationStatus::Expired))])
+                .check_events(
+                    now,
+                    &[reservation_event(now, sample_reservation(2, ReservationStatus::Expired))],
+                )
                 .is_empty()
         };
         assert!(is_valid(5_100) && !is_valid(4_000) && !is_valid(7_000));
@@ -221,7 +227,7 @@ mod tests {
                 error: Some(PaymentError::TimedOut),
             };
             check
-                .violations(
+                .check_events(
                     now,
                     &[reservation_event(now, ReservationView { payment: Some(Box::new(payment)), ..hold })],
                 )

@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use engine::{Outcome, ProductId, Refusal, ReservationId, ShardId};
 use node::shard::request::{LeaderRequest, LeaderTerm};
 
-use super::reference::EntryEffects;
-use super::write_id::{reserve_of_command, reserve_of_op};
+use super::reference_shard::EntryEffects;
+use super::write_id::{reservation_request_of, reservation_request_of_op};
 
 /// Numbers the reservation requests as they arrive at each leader, and remembers for each product the number
 /// of the last request granted.
@@ -33,7 +33,7 @@ impl FairnessCheck {
         requests: impl Iterator<Item = &'a LeaderRequest>,
     ) {
         for request in requests.filter(|request| request.leader_term.node == node) {
-            if let Some(reserve) = reserve_of_op(&request.op) {
+            if let Some(reserve) = reservation_request_of_op(&request.op) {
                 self.arrival_count += 1;
                 let key = (shard, request.leader_term, reserve.reservation);
                 self.arrivals.entry(key).or_default().push(self.arrival_count);
@@ -46,7 +46,7 @@ impl FairnessCheck {
         let leader_term = LeaderTerm::from(effects.leader);
         let mut violations = Vec::new();
         for (proposal, outcome) in effects.batch.proposals.iter().zip(&effects.outcomes) {
-            let Some(reserve) = reserve_of_command(&proposal.command) else { continue };
+            let Some(reserve) = reservation_request_of(&proposal.command) else { continue };
             let request = (leader_term, reserve.reservation);
             if matches!(outcome, Outcome::Refused(Refusal::SoldOut { .. })) {
                 self.sold_out_requests.insert(request);

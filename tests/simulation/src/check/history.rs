@@ -9,7 +9,7 @@ use node::shard::request::ShardOp;
 
 use super::checker::InvariantChecker;
 use super::op_record::OpRecord;
-use super::write_id::reserve_of_op;
+use super::write_id::reservation_request_of_op;
 use super::{idempotency, linearizability};
 use crate::clock::SimClock;
 use crate::machine::ClientResult;
@@ -35,7 +35,7 @@ impl OpHistory {
     /// Records that a client sent `op` and returns the record's id.
     pub(crate) fn record_invocation(&self, shard: ShardId, op: &ShardOp) -> usize {
         let now = self.clock.now_ms();
-        if let Some(reserve) = reserve_of_op(op) {
+        if let Some(reserve) = reservation_request_of_op(op) {
             self.checker.borrow_mut().expiry.on_request(reserve.reservation, now);
         }
         let mut records = self.records.borrow_mut();
@@ -102,15 +102,15 @@ impl OpHistory {
 
 fn counter_name(result: &ClientResult) -> &'static str {
     match result {
-        ClientResult::Definite(CommandResult::Done { replayed: false, .. }) => "responses: done",
-        ClientResult::Definite(CommandResult::Done { replayed: true, .. }) => "responses: replayed",
-        ClientResult::Definite(CommandResult::Refused(Refusal::SoldOut { .. })) => "responses: sold out",
-        ClientResult::Definite(CommandResult::Refused(Refusal::LimitReached { .. })) => {
+        ClientResult::Answered(CommandResult::Done { replayed: false, .. }) => "responses: done",
+        ClientResult::Answered(CommandResult::Done { replayed: true, .. }) => "responses: replayed",
+        ClientResult::Answered(CommandResult::Refused(Refusal::SoldOut { .. })) => "responses: sold out",
+        ClientResult::Answered(CommandResult::Refused(Refusal::LimitReached { .. })) => {
             "responses: limit reached"
         }
-        ClientResult::Definite(CommandResult::Refused(Refusal::NotFound)) => "responses: not found",
-        ClientResult::Definite(CommandResult::Refused(Refusal::NotAdmitted(_))) => "responses: not admitted",
-        ClientResult::Definite(CommandResult::Refused(_)) => "responses: other refusal",
+        ClientResult::Answered(CommandResult::Refused(Refusal::NotFound)) => "responses: not found",
+        ClientResult::Answered(CommandResult::Refused(Refusal::NotAdmitted(_))) => "responses: not admitted",
+        ClientResult::Answered(CommandResult::Refused(_)) => "responses: other refusal",
         ClientResult::Failed(SubmitError::OutcomeUnknown) | ClientResult::NoResponse => {
             "responses: outcome unknown"
         }

@@ -15,7 +15,7 @@ use node::shard::request::ShardOp;
 use super::checker::InvariantChecker;
 use super::op_record::OpRecord;
 use super::orders::without_buyer;
-use super::write_id::{WriteId, reserve_of_op};
+use super::write_id::{WriteId, reservation_request_of_op};
 use crate::machine::ClientResult;
 
 /// Returns the violations of each idempotency key, and of the requests reported as not executed.
@@ -120,7 +120,7 @@ fn describe_body(record: &OpRecord) -> String {
             let reserve = &purchase.reserve;
             format!("{} of {} by {:?}", reserve.quantity, reserve.product, purchase.params)
         }
-        op => reserve_of_op(op)
+        op => reservation_request_of_op(op)
             .map_or_else(String::new, |reserve| format!("{} of {}", reserve.quantity, reserve.product)),
     }
 }
@@ -176,7 +176,7 @@ mod tests {
             let result =
                 CommandResult::Done { response: ShardResponse::Reservation(Box::new(view)), replayed: true };
             let op = ShardOp::Command(Command::EditReservation(Box::default()), None);
-            OpRecord::completed(op, ClientResult::Definite(result))
+            OpRecord::completed(op, ClientResult::Answered(result))
         };
         assert!(violations_for_key(&[&with_quantity(1), &with_quantity(1)], &BTreeMap::new()).is_empty());
         assert_eq!(violations_for_key(&[&with_quantity(1), &with_quantity(2)], &BTreeMap::new()).len(), 1);

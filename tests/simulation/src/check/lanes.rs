@@ -20,9 +20,9 @@ use node::shard::request::ShardOp;
 
 use super::buyer_limit::BuyerLimitCheck;
 use super::op_record::OpRecord;
-use super::reference::EntryEffects;
+use super::reference_shard::EntryEffects;
 use super::value_history::ValueHistory;
-use super::write_id::reserve_of_op;
+use super::write_id::reservation_request_of_op;
 use crate::timeline::RunTimeline;
 
 #[derive(Default)]
@@ -38,14 +38,14 @@ pub(crate) struct LaneCheck {
 #[derive(Debug, Default)]
 struct MultiLaneProduct {
     /// The initial stock plus all stock adjustments.
-    total: u64,
-    stocks: BTreeMap<u16, Stock>,
-    terms: BTreeMap<u16, LaneTerms>,
+    total_units: u64,
+    stock_by_lane: BTreeMap<u16, Stock>,
+    terms_by_lane: BTreeMap<u16, LaneTerms>,
     /// For each `(from, to)` pair of lanes, the sequence number of the last transfer and its units in
     /// transit. The units become 0 when the transfer is received.
     transfers: BTreeMap<(u16, u16), (u64, u64)>,
     /// The units that are neither held nor sold, over all lanes.
-    available: u64,
+    available_units: u64,
     /// The increases of `available` that no leader has applied yet, by shard and log index.
     pending_gains: BTreeMap<(ShardId, u64), u64>,
     /// The availability that clients can observe at each virtual time: `available` minus `pending_gains`.
@@ -54,10 +54,11 @@ struct MultiLaneProduct {
 
 impl MultiLaneProduct {
     fn record_visible(&mut self, now: u64) {
-        self.visible_available.push(now, self.available.saturating_sub(self.pending_gains.values().sum()));
+        self.visible_available
+            .push(now, self.available_units.saturating_sub(self.pending_gains.values().sum()));
     }
 
-    fn in_transit(&self) -> u64 {
+    fn units_in_transit(&self) -> u64 {
         self.transfers.values().map(|(_, units)| units).sum()
     }
 
@@ -81,8 +82,8 @@ impl MultiLaneProduct {
 
 impl LaneCheck {
     /// Returns the units that are neither held nor sold, or `None` if the product does not exist.
-    pub(crate) fn available(&self, product: &ProductId) -> Option<u64> {
-        self.products.get(product).map(|product| product.available)
+    pub(crate) fn available_units(&self, product: &ProductId) -> Option<u64> {
+        self.products.get(product).map(|product| product.available_units)
     }
 
     /// Records that the log entry at `index` has been applied by the leader that proposed it. That leader has
@@ -96,7 +97,7 @@ impl LaneCheck {
 
     /// Processes a log entry that was first applied at `now`, and returns any violations. `entry` is the
     /// entry's shard and log index.
-    pub(super) fn violations(
+    pub(super) fn check_entry(
         &mut self,
         now: u64,
         entry: (ShardId, u64),
@@ -105,11 +106,12 @@ impl LaneCheck {
     ) -> Vec<String> {
         let mut lane_indexes = BTreeMap::new();
         for view in effects.changed_products.iter().filter(|view| view.terms.lane_count > 1) {
-            let new = || MultiLaneProduct { total: view.terms.stock, ..MultiLaneProduct::default() };
+            let new_product =
+                || MultiLaneProduct { total_units: view.terms.stock, ..MultiLaneProduct::default() };
             self.products
                 .entry(view.id.clone())
-                .or_insert_with(new)
-                .stocks
+                .or_insert_with(new_product)
+                .stock_by_lane
                 .insert(view.lane_index(), view.stock);
             lane_indexes.insert(&view.id, view.lane_index());
         }
@@ -132,27 +134,27 @@ impl LaneCheck {
         }
         violations.extend(self.buyer_limits.violations(&effects.changed_products));
         for (id, product) in self.products.iter_mut().filter(|(id, _)| lane_indexes.contains_key(id)) {
-            let (stocks, in_transit) = (product.stocks.values(), product.in_transit());
+            let (stocks, in_transit) = (product.stock_by_lane.values(), product.units_in_transit());
             let held_or_sold: u64 = stocks.clone().map(|stock| stock.held + stock.sold).sum();
-            if stocks.map(|stock| stock.total).sum::<u64>() + in_transit != product.total {
+            if stocks.map(|stock| stock.total).sum::<u64>() + in_transit != product.total_units {
                 violations.push(format!(
                     "unit conservation (I2): {id} has {} units, but {in_transit} are in transit and its \
                      lanes have {:?}",
-                    product.total, product.stocks
+                    product.total_units, product.stock_by_lane
                 ));
             }
-            let available = product.total.saturating_sub(held_or_sold);
-            if available > product.available {
-                product.pending_gains.insert(entry, available - product.available);
+            let available = product.total_units.saturating_sub(held_or_sold);
+            if available > product.available_units {
+                product.pending_gains.insert(entry, available - product.available_units);
             }
             // If the available units decreased, first cancel this shard's earlier increases that its leader
             // has not applied yet.
-            let mut loss = product.available.saturating_sub(available);
+            let mut loss = product.available_units.saturating_sub(available);
             for (_, gain) in product.pending_gains.range_mut((entry.0, 0)..entry).rev() {
                 let cancelled = loss.min(*gain);
                 (*gain, loss) = (*gain - cancelled, loss - cancelled);
             }
-            product.available = available;
+            product.available_units = available;
             product.record_visible(now);
         }
         violations
@@ -162,7 +164,7 @@ impl LaneCheck {
     /// terms from lane 0. Called after the shard has applied a log entry.
     pub(super) fn record_terms(&mut self, state: &Shard) {
         for (id, product) in &mut self.products {
-            product.terms.extend(state.lane_view(id).map(|view| view.lane).zip(state.lane_terms(id)));
+            product.terms_by_lane.extend(state.lane_view(id).map(|view| view.lane).zip(state.lane_terms(id)));
         }
     }
 
@@ -179,10 +181,10 @@ impl LaneCheck {
             _ => return None,
         };
         let product = self.products.get_mut(id)?;
-        product.total = product.total.saturating_add_signed(delta);
+        product.total_units = product.total_units.saturating_add_signed(delta);
         let lane = lane_indexes.get(id).copied().unwrap_or(0);
-        (lane > 0 || stock.total != product.total).then(|| {
-            format!("lanes (I20): {id} has {} units, but lane {lane} emitted {event:?}", product.total)
+        (lane > 0 || stock.total != product.total_units).then(|| {
+            format!("lanes (I20): {id} has {} units, but lane {lane} emitted {event:?}", product.total_units)
         })
     }
 
@@ -192,8 +194,8 @@ impl LaneCheck {
         self.buyer_limits.on_event(now, event);
         match &event.payload {
             EventPayload::Reservation(view) if self.products.contains_key(&view.product) => {
-                let new = || (view.product.clone(), view.quantity);
-                let (_, quantity_min) = self.reservations.entry(view.id).or_insert_with(new);
+                let new_record = || (view.product.clone(), view.quantity);
+                let (_, quantity_min) = self.reservations.entry(view.id).or_insert_with(new_record);
                 *quantity_min = view.quantity.min(*quantity_min);
                 self.orders.extend(view.order);
                 match view.status {
@@ -236,7 +238,7 @@ impl LaneCheck {
     /// Returns the product that `op` takes units from, and an upper bound on the number of units.
     fn requested_units<'a>(&'a self, op: &'a ShardOp) -> Option<(&'a ProductId, u32)> {
         let ShardOp::Command(Command::EditReservation(edit), _) = op else {
-            return reserve_of_op(op).map(|reserve| (&reserve.product, reserve.quantity));
+            return reservation_request_of_op(op).map(|reserve| (&reserve.product, reserve.quantity));
         };
         let (product, quantity_min) = self.reservations.get(&edit.reservation)?;
         Some((product, edit.quantity?.saturating_sub(*quantity_min)))
@@ -244,7 +246,7 @@ impl LaneCheck {
 
     /// Checks that all lanes of the product exist and have the terms of lane 0.
     pub(crate) fn check_terms(&self, id: &ProductId) -> Option<String> {
-        let terms = &self.products.get(id)?.terms;
+        let terms = &self.products.get(id)?.terms_by_lane;
         let first = terms.get(&0)?;
         let is_synced =
             terms.len() == usize::from(first.terms.lane_count) && terms.values().all(|other| other == first);
@@ -253,6 +255,8 @@ impl LaneCheck {
 
     /// Returns whether every lane has its product's terms, and no units are in transit.
     pub(crate) fn is_settled(&self) -> bool {
-        self.products.iter().all(|(id, product)| product.in_transit() == 0 && self.check_terms(id).is_none())
+        self.products
+            .iter()
+            .all(|(id, product)| product.units_in_transit() == 0 && self.check_terms(id).is_none())
     }
 }

@@ -18,9 +18,9 @@ use node::shard::request::ShardOp;
 
 use super::checker::InvariantChecker;
 use super::op_record::OpRecord;
-use super::reference::ReferenceShard;
+use super::reference_shard::ReferenceShard;
 use super::value_history::ValueHistory;
-use super::write_id::reserve_of_op;
+use super::write_id::reservation_request_of_op;
 
 /// The constraint that an operation's result places on its position in the log.
 enum Observation<'a> {
@@ -41,7 +41,7 @@ enum Observation<'a> {
     Refund(&'a ValueHistory<RefundView>, &'a RefundView),
     /// The result depends on a queue, waitlist or lottery draw. Holds the first log index whose state is
     /// consistent with the result, if any.
-    Access(Option<u64>),
+    WaitingList(Option<u64>),
     /// The result places no constraint that is checked here.
     Unchecked,
 }
@@ -88,10 +88,12 @@ fn linearization_index(
     from: u64,
     to: u64,
 ) -> Result<Option<u64>, String> {
-    let access =
-        reference.waiting_list_check.as_ref().and_then(|access| access.history.first_match(record, from, to));
-    let matching_index = match access.map_or_else(|| observation(reference, record), Observation::Access) {
-        Observation::Access(index) => index,
+    let waiting_list_match =
+        reference.waiting_list_check.as_ref().and_then(|check| check.history.first_match(record, from, to));
+    let matching_index = match waiting_list_match
+        .map_or_else(|| observation(reference, record), Observation::WaitingList)
+    {
+        Observation::WaitingList(index) => index,
         Observation::Unchecked => return Ok(None),
         // `from` does not apply: a retried request gets the result of an earlier write with the same
         // idempotency key.
@@ -126,8 +128,10 @@ fn linearization_index(
     };
     // A log entry holds a batch of commands. The request may have been refused partway through a batch, in an
     // intermediate state that has no log index. The index of that entry is then also valid.
-    let refused_at =
-        record.refusal().and(record.reservation()).and_then(|id| reference.first_refusal_index(id, from, to));
+    let refused_at = record
+        .refusal()
+        .and(record.intended_reservation_id())
+        .and_then(|id| reference.first_refusal_index(id, from, to));
     let index = matching_index.into_iter().chain(refused_at).min();
     index.map(Some).ok_or_else(|| format!("{:?} returned {:?}", record.op, record.result))
 }
@@ -160,7 +164,7 @@ fn observation<'a>(reference: &'a ReferenceShard, record: &'a OpRecord) -> Obser
         _ => {}
     }
     let Some(refusal) = record.refusal() else { return Observation::Unchecked };
-    match (refusal, reserve_of_op(&record.op)) {
+    match (refusal, reservation_request_of_op(&record.op)) {
         (Refusal::SoldOut { .. }, Some(reserve)) => Observation::SoldOut(&reserve.product, reserve.quantity),
         (Refusal::LimitReached { limit, is_group_limit: false, .. }, Some(reserve)) => {
             Observation::LimitReached(reserve, *limit)
@@ -182,7 +186,7 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
     let reservation =
         |id| reference.reservation_status_history.get(id).and_then(ValueHistory::creation_index);
     let order = |id| reference.order_creation_indexes.get(id).copied();
-    if let Some(reserve) = reserve_of_op(op) {
+    if let Some(reserve) = reservation_request_of_op(op) {
         return Some(product(&reserve.product));
     }
     match op {
@@ -270,7 +274,7 @@ mod tests {
     }
 
     fn refused_op_record(op: ShardOp, refusal: Refusal) -> OpRecord {
-        OpRecord::completed(op, ClientResult::Definite(CommandResult::Refused(refusal)))
+        OpRecord::completed(op, ClientResult::Answered(CommandResult::Refused(refusal)))
     }
 
     #[test]

@@ -57,17 +57,18 @@ impl MembershipCheck {
     /// Checks that each shard has the number of voters that `layout` specifies, that every voter is a storage
     /// node in `layout`, and that the shard has no other member.
     pub(crate) fn placement_violations(&self, layout: &ClusterLayout) -> Vec<String> {
-        let (storage_nodes, replicas) = (BTreeSet::from_iter(layout.storage_nodes()), layout.replicas);
+        let (storage_nodes, replica_count) =
+            (BTreeSet::from_iter(layout.storage_nodes()), layout.replica_count);
         let is_placed = |members: &Members| {
             let nodes = BTreeSet::from_iter(members.nodes());
-            nodes.len() == usize::from(replicas)
+            nodes.len() == usize::from(replica_count)
                 && nodes.is_subset(&storage_nodes)
                 && members.voter_sets == [nodes]
         };
         let misplaced = self.committed_members.iter().filter(|(_, members)| !is_placed(members));
         let violations = misplaced.map(|(shard, members)| {
             format!(
-                "membership (I19): after a complete change, shard {shard} should have {replicas} voters among \
+                "membership (I19): after a complete change, shard {shard} should have {replica_count} voters among \
                  {storage_nodes:?}, but has {members:?}"
             )
         });

@@ -8,7 +8,6 @@ mod buyer_limit;
 mod checker;
 mod coverage;
 mod delivery;
-mod edits;
 mod expiry;
 mod fairness;
 #[cfg(test)]
@@ -22,13 +21,14 @@ mod membership;
 mod op_record;
 mod orders;
 mod payments;
-mod reference;
+mod reference_shard;
+mod reservation_edits;
 mod restock;
 mod value_history;
 mod waiting_lists;
 mod write_id;
 
 pub(crate) use checker::InvariantChecker;
-pub(crate) use coverage::missing_counters;
+pub(crate) use coverage::counters_below_minimum;
 pub(crate) use history::OpHistory;
 pub(crate) use payments::{duplicate_charges, is_dispute_open, is_ledger_settled};

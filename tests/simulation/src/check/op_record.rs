@@ -3,7 +3,7 @@
 use engine::{Command, CommandResult, IdempotencyScope, Refusal, ReservationId, ShardId, ShardResponse};
 use node::shard::request::ShardOp;
 
-use super::write_id::{WriteId, reserve_of_op};
+use super::write_id::{WriteId, reservation_request_of_op};
 use crate::machine::ClientResult;
 
 /// One transmission of an operation. Each retry has its own record.
@@ -40,13 +40,13 @@ impl OpRecord {
     }
 
     /// Returns the id of the reservation that this request would create.
-    pub(crate) fn reservation(&self) -> Option<ReservationId> {
-        reserve_of_op(&self.op).map(|reserve| reserve.reservation)
+    pub(crate) fn intended_reservation_id(&self) -> Option<ReservationId> {
+        reservation_request_of_op(&self.op).map(|reserve| reserve.reservation)
     }
 
     pub(crate) fn refusal(&self) -> Option<&Refusal> {
         match &self.result {
-            Some(ClientResult::Definite(CommandResult::Refused(refusal))) => Some(refusal),
+            Some(ClientResult::Answered(CommandResult::Refused(refusal))) => Some(refusal),
             _ => None,
         }
     }
@@ -59,7 +59,7 @@ impl OpRecord {
             ShardOp::Command(Command::ChangeStock(change), _) => Some(WriteId::Adjusted(change.id)),
             ShardOp::Command(Command::Refund(refund), _) => Some(WriteId::Refunded(refund.id)),
             ShardOp::Command(Command::ReturnUnits(units), _) => Some(WriteId::Returned(units.id)),
-            _ => self.reservation().map(WriteId::Reserved),
+            _ => self.intended_reservation_id().map(WriteId::Reserved),
         }
     }
 
@@ -73,7 +73,7 @@ impl OpRecord {
 
     pub(crate) fn response(&self) -> Option<&ShardResponse> {
         match &self.result {
-            Some(ClientResult::Definite(CommandResult::Done { response, .. })) => Some(response),
+            Some(ClientResult::Answered(CommandResult::Done { response, .. })) => Some(response),
             _ => None,
         }
     }

@@ -29,7 +29,7 @@ impl OrderHistory {
         let changed = match &event.payload {
             EventPayload::Order(order) => vec![OrderView::clone(order)],
             EventPayload::Dispute(dispute) => vec![dispute.order.clone()],
-            EventPayload::Return(units) => vec![units.order.clone()],
+            EventPayload::Return(returned) => vec![returned.order.clone()],
             EventPayload::Erasure(buyer) => {
                 self.orders().filter(|order| order.buyer == *buyer).cloned().map(without_buyer).collect()
             }
@@ -53,7 +53,11 @@ impl OrderHistory {
 
     /// Compares a replica's orders and refunds, including the archived ones, with the expected state. Returns
     /// a description of the first difference.
-    pub(crate) fn compare(&self, mut orders: Vec<OrderView>, mut refunds: Vec<RefundView>) -> Option<String> {
+    pub(crate) fn find_difference(
+        &self,
+        mut orders: Vec<OrderView>,
+        mut refunds: Vec<RefundView>,
+    ) -> Option<String> {
         orders.sort_by_key(|order| order.id);
         refunds.sort_by_key(|refund| refund.id);
         first_difference(&orders, self.orders()).or_else(|| first_difference(&refunds, self.refunds()))
@@ -82,7 +86,7 @@ pub(super) fn redact(event: &mut Event) -> Option<BuyerId> {
         EventPayload::Order(order) => (&mut order.buyer, &mut order.metadata.0),
         EventPayload::Dispute(dispute) => (&mut dispute.order.buyer, &mut dispute.order.metadata.0),
         EventPayload::Return(units) => (&mut units.order.buyer, &mut units.order.metadata.0),
-        EventPayload::WaitingList(access) => (&mut access.buyer, &mut Metadata::default()),
+        EventPayload::WaitingList(entry) => (&mut entry.buyer, &mut Metadata::default()),
         _ => return None,
     };
     *metadata = Metadata::default();

@@ -43,11 +43,11 @@ impl PaymentCheck {
     /// Compares the orders with `ledger`. Call this only after all payments have settled.
     pub(crate) fn violations(&self, ledger: &Audit) -> Vec<String> {
         let mut violations = duplicate_charges(ledger);
-        let paid: Vec<&OrderView> =
+        let provider_paid_orders: Vec<&OrderView> =
             self.orders.values().filter(|order| order.capture != CaptureStatus::External).collect();
-        let by_payment: BTreeMap<&str, &OrderView> =
-            paid.iter().map(|order| (payment_id(order), *order)).collect();
-        if by_payment.len() != paid.len() {
+        let orders_by_payment_id: BTreeMap<&str, &OrderView> =
+            provider_paid_orders.iter().map(|order| (payment_id(order), *order)).collect();
+        if orders_by_payment_id.len() != provider_paid_orders.len() {
             violations.push("settlement (I5): two orders share one charge".to_owned());
         }
         for account in &ledger.accounts {
@@ -66,11 +66,11 @@ impl PaymentCheck {
             if has_duplicate_refund(intent) {
                 violations.push(format!("settlement (I5): a refund was paid twice: {intent:?}"));
             }
-            if net_amount(intent) > 0 && !by_payment.contains_key(intent.id.as_str()) {
+            if net_amount(intent) > 0 && !orders_by_payment_id.contains_key(intent.id.as_str()) {
                 violations.push(format!("settlement (I5): charge without an order: {intent:?}"));
             }
         }
-        for order in paid {
+        for order in provider_paid_orders {
             let intent = intents(ledger).find(|intent| intent.id == payment_id(order));
             if !intent.is_some_and(|intent| order_matches_intent(order, intent)) {
                 violations

@@ -26,11 +26,11 @@ pub(crate) enum WriteId {
 
 impl WriteId {
     /// Returns the write that a successfully applied command made.
-    pub(super) fn from_outcome(command: &Command, done: &CommandSuccess) -> Option<WriteId> {
-        if let Some(reserve) = reserve_of_command(command) {
+    pub(super) fn from_outcome(command: &Command, success: &CommandSuccess) -> Option<WriteId> {
+        if let Some(reserve) = reservation_request_of(command) {
             return Some(WriteId::Reserved(reserve.reservation));
         }
-        match done {
+        match success {
             CommandSuccess::Cancelled(id) => Some(WriteId::Cancelled(*id)),
             CommandSuccess::Confirmed(id) => Some(WriteId::Confirmed(*id)),
             CommandSuccess::PaymentStarted { reservation, attempt } => {
@@ -73,7 +73,7 @@ impl WriteId {
 }
 
 /// Returns the reservation that `command` requests, if any.
-pub(super) fn reserve_of_command(command: &Command) -> Option<&Reserve> {
+pub(super) fn reservation_request_of(command: &Command) -> Option<&Reserve> {
     match command {
         Command::Reserve(reserve) => Some(reserve),
         Command::Purchase(purchase) => Some(&purchase.reserve),
@@ -82,9 +82,9 @@ pub(super) fn reserve_of_command(command: &Command) -> Option<&Reserve> {
 }
 
 /// Returns the reservation that `op` requests, if any.
-pub(super) fn reserve_of_op<K>(op: &ShardOp<K>) -> Option<&Reserve> {
+pub(super) fn reservation_request_of_op<K>(op: &ShardOp<K>) -> Option<&Reserve> {
     match op {
-        ShardOp::Command(command, _) => reserve_of_command(command),
+        ShardOp::Command(command, _) => reservation_request_of(command),
         ShardOp::Query(_) => None,
     }
 }

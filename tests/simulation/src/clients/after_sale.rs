@@ -10,7 +10,7 @@ use node::delivery::ReplayStart;
 use node::shard::request::ShardOp;
 
 use super::client::SimClient;
-use super::support;
+use super::support_staff;
 
 /// Number of orders that get half of the requests, so that requests for one order overlap.
 const HOT_ORDER_COUNT: usize = 3;
@@ -31,9 +31,9 @@ impl FinishedSale {
 
 /// Archives every product, some of them later than others.
 pub(super) async fn archive_products(client: SimClient) {
-    let access_products = client.env.waiting_list_sales.iter().flat_map(|sale| &sale.products);
+    let waiting_list_products = client.env.waiting_list_sales.iter().flat_map(|sale| &sale.products);
     let lane_products = client.env.lane_sales.iter().map(|sale| &sale.product);
-    for product in client.env.catalog.products.iter().chain(access_products).chain(lane_products) {
+    for product in client.env.catalog.products.iter().chain(waiting_list_products).chain(lane_products) {
         let command = Command::ArchiveProduct(product.id.clone());
         client.submit(product.shard, command, None).await;
         if client.rng.percent_chance(30) {
@@ -64,13 +64,13 @@ pub(super) async fn read_orders(client: SimClient, sale: Rc<FinishedSale>) {
 pub(super) async fn change_orders(client: SimClient, sale: Rc<FinishedSale>) {
     // This counter is the idempotency key, so start above the keys that the sale used. The shards have
     // forgotten those keys, but the simulation's checker would still treat a reused key as a retry.
-    let mut round = 1_000_000;
+    let mut idempotency_key = 1_000_000;
     // A changed order stays in memory for another day, so let the first orders move to the archive before
     // changing any.
     client.sleep_random_ms(1_000, 4_000).await;
     while client.may_start_work() {
-        round += 1;
-        support::change_order(&client, sale.choose_order(&client).id, round).await;
+        idempotency_key += 1;
+        support_staff::change_order(&client, sale.choose_order(&client).id, idempotency_key).await;
         client.sleep_random_ms(100, 1_200).await;
     }
 }

@@ -10,7 +10,7 @@ use node::shard::request::ShardOp;
 
 use super::catalog::{SimProduct, unit_price};
 use super::client::{SimClient, into_reservation};
-use super::editor;
+use super::hold_editor;
 use super::payer::Payer;
 use crate::machine::ClientResult;
 
@@ -18,11 +18,11 @@ use crate::machine::ClientResult;
 pub(super) async fn run(client: SimClient, number: u64) {
     let buyer = Buyer { id: format!("b{number}").parse().expect("valid buyer id"), client };
     buyer.client.sleep_random_ms(0, 500).await;
-    let mut purchases = 0;
+    let mut purchase_count = 0;
     while buyer.client.may_start_work() {
         if buyer.client.env.catalog.is_created.get() {
-            purchases += 1;
-            buyer.try_purchase(purchases).await;
+            purchase_count += 1;
+            buyer.try_purchase(purchase_count).await;
         }
         buyer.client.sleep_random_ms(50, 900).await;
     }
@@ -93,7 +93,7 @@ impl Buyer {
         };
         let result = if scope.is_none() {
             match self.send_with_reads(product, &build_op(quantity)).await {
-                ClientResult::Definite(result) => result,
+                ClientResult::Answered(result) => result,
                 // Without an idempotency key, the buyer cannot retry safely or learn the outcome.
                 _ => return None,
             }
@@ -113,7 +113,7 @@ impl Buyer {
             view.as_mut().filter(|view| view.status == ReservationStatus::Held && rng.percent_chance(30));
         let replay_percent = if to_edit.is_some() { 50 } else { 10 };
         if let Some(hold) = to_edit {
-            *hold = editor::edit_hold(&self.client, hold).await;
+            *hold = hold_editor::edit_hold(&self.client, hold).await;
         }
         if has_key && rng.percent_chance(replay_percent) {
             let changes_body = rng.percent_chance(40);

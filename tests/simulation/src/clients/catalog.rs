@@ -34,15 +34,15 @@ pub(super) const HOLD_SECONDS: RangeInclusive<u64> = 2..=12;
 impl SimCatalog {
     /// Generates two to five products with a mix of scarce and ample stock. If `has_provider` is set, most of
     /// them are paid through the payment provider.
-    pub(crate) fn random(rng: &SimRng, shards: u16, has_provider: bool) -> SimCatalog {
+    pub(crate) fn random(rng: &SimRng, shard_count: u16, has_provider: bool) -> SimCatalog {
         let count = rng.in_range(2..=5);
-        let product = |number| random_product(&format!("thing{number}.a"), rng, shards, has_provider);
+        let product = |number| random_product(&format!("thing{number}.a"), rng, shard_count, has_provider);
         let products = (0..count).map(product).collect();
         SimCatalog { products, is_created: Cell::new(false) }
     }
 }
 
-pub(super) fn random_product(id: &str, rng: &SimRng, shards: u16, has_provider: bool) -> SimProduct {
+pub(super) fn random_product(id: &str, rng: &SimRng, shard_count: u16, has_provider: bool) -> SimProduct {
     let id: ProductId = id.parse().expect("valid product id");
     let stock = if rng.percent_chance(60) { rng.in_range(1..=12) } else { rng.in_range(50..=400) };
     let terms = SaleTerms {
@@ -57,7 +57,7 @@ pub(super) fn random_product(id: &str, rng: &SimRng, shards: u16, has_provider: 
         payment_mode: random_payment_mode(rng, has_provider),
         lane_count: 1,
     };
-    let shard = id.shard(shards);
+    let shard = id.shard(shard_count);
     let put_command = PutProduct { product: id.clone(), terms, if_revision: None };
     SimProduct { id, shard, put_command }
 }

@@ -25,7 +25,7 @@ use crate::check::{InvariantChecker, OpHistory};
 use crate::clock::SimClock;
 use crate::cluster_layout::ClusterLayout;
 use crate::machine::{ClientLink, ClientRequest, ClientResult};
-use crate::provider::SimProvider;
+use crate::payment_provider::SimProvider;
 use crate::rng::SimRng;
 use crate::timeline::RunTimeline;
 
@@ -36,7 +36,7 @@ const SENDS_MAX: u32 = 60;
 const RECENT_ORDER_COUNT: usize = 4;
 /// Percentage of reservation requests that are deliberately sent to the wrong stock lane (one shard's share
 /// of a product's stock). They go to lane 0 instead of the buyer's own lane.
-const STALE_ROUTE_PERCENT: u64 = 15;
+const WRONG_LANE_PERCENT: u64 = 15;
 
 /// State shared by all clients.
 pub(crate) struct ClientEnv {
@@ -51,7 +51,7 @@ pub(crate) struct ClientEnv {
     /// Empty in the runs without lanes.
     pub(crate) lane_sales: Vec<Rc<LaneSale>>,
     pub(crate) layout: Rc<RefCell<ClusterLayout>>,
-    pub(crate) shards: u16,
+    pub(crate) shard_count: u16,
     /// The name under which the cluster tracks event delivery to the simulated event receiver.
     pub(crate) consumer: ConsumerName,
     pub(crate) provider: Option<Rc<SimProvider>>,
@@ -87,7 +87,7 @@ impl SimClient {
             .send(node, self.build_request(shard, op.clone()), REQUEST_TIMEOUT, on_arrival)
             .await;
         self.env.history.record_completion(record_id, node, &result);
-        if matches!(result, ClientResult::Definite(_)) && self.env.layout.borrow().gateways.contains(&node) {
+        if matches!(result, ClientResult::Answered(_)) && self.env.layout.borrow().gateways.contains(&node) {
             self.env.timeline.increment("responses from gateways");
         }
         result
@@ -102,8 +102,8 @@ impl SimClient {
             ShardOp::Command(Command::Purchase(purchase), _) => &mut purchase.reserve,
             _ => return ClientRequest::Op(shard, op),
         };
-        let first_lane_shard = reserve.product.shard(self.env.shards);
-        if first_lane_shard == shard || !self.rng.percent_chance(STALE_ROUTE_PERCENT) {
+        let first_lane_shard = reserve.product.shard(self.env.shard_count);
+        if first_lane_shard == shard || !self.rng.percent_chance(WRONG_LANE_PERCENT) {
             return ClientRequest::Op(shard, op);
         }
         self.env.timeline.increment("lanes: attempts sent to another lane");
@@ -124,12 +124,12 @@ impl SimClient {
         call: impl FnOnce(Arc<Node>, Instant) -> F + 'static,
     ) -> Option<T> {
         let output = Rc::new(Cell::new(None));
-        let slot = Rc::clone(&output);
+        let output_for_call = Rc::clone(&output);
         let body = ClientRequest::Call(Box::new(move |node, deadline| {
-            async move { slot.set(call(node, deadline).await) }.boxed_local()
+            async move { output_for_call.set(call(node, deadline).await) }.boxed_local()
         }));
         let result = self.env.link.send(self.choose_node(), body, REQUEST_TIMEOUT, || ()).await;
-        output.take().filter(|_| matches!(result, ClientResult::Definite(_)))
+        output.take().filter(|_| matches!(result, ClientResult::Answered(_)))
     }
 
     /// Sends the operation from `make_op` until the result is definite. Returns `None` after [`SENDS_MAX`]
@@ -141,7 +141,7 @@ impl SimClient {
     ) -> Option<CommandResult> {
         for _ in 0..SENDS_MAX {
             match self.send(shard, &make_op()).await {
-                ClientResult::Definite(result) => return Some(result),
+                ClientResult::Answered(result) => return Some(result),
                 ClientResult::Failed(_) | ClientResult::NoResponse | ClientResult::ConnectionRefused => {
                     self.sleep_random_ms(20, 400).await
                 }
@@ -165,12 +165,13 @@ impl SimClient {
     pub(super) async fn erase_buyer(&self, buyer: &BuyerId) -> Option<CommandResult> {
         let (history, op) = (&self.env.history, ShardOp::Command(Command::EraseBuyer(buyer.clone()), None));
         for _ in 0..SENDS_MAX {
-            let records: Vec<_> =
-                (0..self.env.shards).map(|shard| history.record_invocation(ShardId(shard), &op)).collect();
+            let records: Vec<_> = (0..self.env.shard_count)
+                .map(|shard| history.record_invocation(ShardId(shard), &op))
+                .collect();
             let (node, body) = (self.choose_node(), ClientRequest::Erase(buyer.clone()));
             let result = self.env.link.send(node, body, REQUEST_TIMEOUT, || ()).await;
             records.into_iter().for_each(|record_id| history.record_completion(record_id, node, &result));
-            if let ClientResult::Definite(result) = result {
+            if let ClientResult::Answered(result) = result {
                 return Some(result);
             }
             self.sleep_random_ms(20, 400).await;
@@ -187,7 +188,7 @@ impl SimClient {
     /// Sends a payment provider's webhook once to a random node. Returns whether the node acknowledged it.
     pub(super) async fn send_webhook(&self, event: &VerifiedEvent) -> bool {
         let (node, body) = (self.choose_node(), ClientRequest::Webhook(event.clone()));
-        matches!(self.env.link.send(node, body, REQUEST_TIMEOUT, || ()).await, ClientResult::Definite(_))
+        matches!(self.env.link.send(node, body, REQUEST_TIMEOUT, || ()).await, ClientResult::Answered(_))
     }
 
     /// Makes the order of a paid reservation known to the other clients.
@@ -231,7 +232,7 @@ pub(super) async fn probe_shard(env: &ClientEnv, node: u64, shard: ShardId) {
     while !env.layout.borrow().leaving_nodes.contains(&node)
         && !matches!(
             env.link.send(node, ClientRequest::Op(shard, query.clone()), REQUEST_TIMEOUT, || ()).await,
-            ClientResult::Definite(_)
+            ClientResult::Answered(_)
         )
     {
         sleep(Duration::from_millis(20)).await;

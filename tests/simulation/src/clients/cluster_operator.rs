@@ -22,7 +22,7 @@ enum ChangeScenario {
     /// Removes a node while it is being added.
     CancelAddition,
     ChangeReplicaCount,
-    Replace,
+    ReplaceNode,
     AddAndRemoveGateway,
 }
 
@@ -41,13 +41,15 @@ struct ClusterOperator {
 /// If `may_reduce_redundancy` is false, the operator never makes a node fail permanently and never reduces
 /// the shards to one replica.
 pub(super) async fn run(client: SimClient, may_reduce_redundancy: bool) {
-    use ChangeScenario::{AddAndRemove, AddAndRemoveGateway, CancelAddition, ChangeReplicaCount, Replace};
+    use ChangeScenario::{
+        AddAndRemove, AddAndRemoveGateway, CancelAddition, ChangeReplicaCount, ReplaceNode,
+    };
     let operator = ClusterOperator { client, may_reduce_redundancy };
     let client = &operator.client;
     while client.may_start_work() && !client.env.catalog.is_created.get() {
         client.sleep_random_ms(100, 1_000).await;
     }
-    let mut scenarios = [AddAndRemove, CancelAddition, ChangeReplicaCount, Replace, AddAndRemoveGateway];
+    let mut scenarios = [AddAndRemove, CancelAddition, ChangeReplicaCount, ReplaceNode, AddAndRemoveGateway];
     client.rng.shuffle(&mut scenarios);
     for scenario in scenarios.into_iter().cycle() {
         if !operator.pause_and_check_running().await {
@@ -59,7 +61,7 @@ pub(super) async fn run(client: SimClient, may_reduce_redundancy: bool) {
             AddAndRemoveGateway => operator.add_and_remove(true).await,
             CancelAddition => operator.cancel_addition().await,
             ChangeReplicaCount => operator.change_replica_count().await,
-            Replace => operator.replace_random_node().await,
+            ReplaceNode => operator.replace_random_node().await,
         }
         operator.layout().is_changing = false;
     }
@@ -91,54 +93,55 @@ impl ClusterOperator {
     }
 
     async fn cancel_addition(&self) {
-        let started = self.layout().request_new_nodes(1, false);
-        let request = MembershipRequest::Change(add_nodes_change(&started, None));
+        let new_nodes = self.layout().request_new_nodes(1, false);
+        let request = MembershipRequest::Change(add_nodes_change(&new_nodes, None));
         while self.send(&request).await.is_none() {
             self.client.sleep_random_ms(50, 300).await;
         }
         self.client.sleep_random_ms(0, 600).await;
-        self.remove_node(started[0]).await;
+        self.remove_node(new_nodes[0]).await;
         self.client.env.timeline.increment("additions cancelled");
     }
 
     async fn change_replica_count(&self) {
-        let before = self.layout().replicas;
-        let other = match before {
+        let original_count = self.layout().replica_count;
+        let new_count = match original_count {
             3 if self.may_reduce_redundancy && self.client.rng.percent_chance(60) => 1,
             3 => 5,
             _ => 3,
         };
-        self.set_replica_count(other).await;
+        self.set_replica_count(new_count).await;
         if self.pause_and_check_running().await {
-            self.set_replica_count(before).await;
+            self.set_replica_count(original_count).await;
         }
     }
 
-    async fn set_replica_count(&self, replicas: u16) {
-        let missing = u64::from(replicas).saturating_sub(self.layout().storage_nodes().len() as u64);
-        if missing > 0 {
-            self.add_nodes(missing, false, Some(replicas)).await;
+    async fn set_replica_count(&self, replica_count: u16) {
+        let missing_node_count =
+            u64::from(replica_count).saturating_sub(self.layout().storage_nodes().len() as u64);
+        if missing_node_count > 0 {
+            self.add_nodes(missing_node_count, false, Some(replica_count)).await;
         } else {
             self.send_until_done(MembershipRequest::Change(ClusterChange::Rebalance {
-                replicas: Some(replicas),
+                replicas: Some(replica_count),
             }))
             .await;
-            self.layout().replicas = replicas;
+            self.layout().replica_count = replica_count;
             self.check_placement();
         }
         self.client.env.timeline.increment("replica counts changed");
     }
 
-    async fn add_nodes(&self, count: u64, are_gateways: bool, replicas: Option<u16>) -> Vec<u64> {
-        let started = self.layout().request_new_nodes(count, are_gateways);
-        self.send_until_done(MembershipRequest::Change(add_nodes_change(&started, replicas))).await;
-        self.layout().nodes.extend(&started);
-        if let Some(replicas) = replicas {
-            self.layout().replicas = replicas;
+    async fn add_nodes(&self, count: u64, are_gateways: bool, replica_count: Option<u16>) -> Vec<u64> {
+        let new_nodes = self.layout().request_new_nodes(count, are_gateways);
+        self.send_until_done(MembershipRequest::Change(add_nodes_change(&new_nodes, replica_count))).await;
+        self.layout().nodes.extend(&new_nodes);
+        if let Some(replicas) = replica_count {
+            self.layout().replica_count = replicas;
         }
         self.check_placement();
         self.client.env.timeline.increment(if are_gateways { "gateways added" } else { "nodes added" });
-        started
+        new_nodes
     }
 
     async fn remove_node(&self, node: u64) {
@@ -150,7 +153,7 @@ impl ClusterOperator {
 
     async fn replace_random_node(&self) {
         let (env, rng) = (&self.client.env, &self.client.rng);
-        let shard = *rng.choose(&Vec::from_iter((0..env.shards).map(ShardId)));
+        let shard = *rng.choose(&Vec::from_iter((0..env.shard_count).map(ShardId)));
         let voters = Vec::from_iter(env.checker.borrow().membership.voters(shard));
         // A replacement needs a quorum without the old node.
         if voters.len() < 3 {
@@ -175,14 +178,14 @@ impl ClusterOperator {
         layout.leaving_nodes.insert(node);
         // Bootstrapping a shard and upgrading its state machine both need every node, so no node may fail
         // permanently until all shards run the newest version.
-        let is_active = env
+        let are_all_shards_upgraded = env
             .checker
             .borrow()
             .reference_shards()
             .all(|(_, shard)| shard.state().state_machine_version() == MAX_STATE_MACHINE_VERSION);
         if self.may_reduce_redundancy
-            && is_active
-            && layout.replicas >= 3
+            && are_all_shards_upgraded
+            && layout.replica_count >= 3
             && self.client.rng.percent_chance(NODE_LOSS_PERCENT)
         {
             layout.machine_requests.push(MachineRequest::FailPermanently(node));

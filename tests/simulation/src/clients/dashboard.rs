@@ -7,7 +7,7 @@ use simulator::{AuditedIntent, IntentStatus};
 
 use super::client::SimClient;
 use crate::check;
-use crate::provider::SimProvider;
+use crate::payment_provider::SimProvider;
 use crate::rng::SimRng;
 
 /// The path and form-encoded body of a request to the provider.

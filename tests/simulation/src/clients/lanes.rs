@@ -16,7 +16,7 @@ use node::shard::request::ShardOp;
 use super::buyer::Buyer;
 use super::catalog::{SimProduct, random_product};
 use super::client::SimClient;
-use super::operator::operator_scope;
+use super::operator::operator_idempotency_scope;
 use crate::rng::SimRng;
 
 pub(super) const BUYERS_PER_SALE: u64 = 8;
@@ -34,17 +34,18 @@ pub(crate) struct LaneSale {
 }
 
 impl LaneSale {
-    /// Generates a product that sells out, and sometimes a second product with more stock. `shards` must be
+    /// Generates a product that sells out, and sometimes a second product with more stock. `shard_count` must be
     /// at least two.
-    pub(crate) fn random(rng: &SimRng, shards: u16, has_provider: bool) -> Vec<Rc<LaneSale>> {
+    pub(crate) fn random(rng: &SimRng, shard_count: u16, has_provider: bool) -> Vec<Rc<LaneSale>> {
         let stocks = [1..=8, 10..=60].into_iter().take(if rng.percent_chance(40) { 2 } else { 1 });
         let sales = stocks.enumerate().map(|(number, stock)| {
             // A payment through the payment provider keeps its units reserved for a long time, so most of
             // these products do not use the provider.
             let has_provider = has_provider && rng.percent_chance(50);
-            let mut product = random_product(&format!("split{number}.a"), rng, shards, has_provider);
+            let mut product = random_product(&format!("split{number}.a"), rng, shard_count, has_provider);
             let terms = &mut product.put_command.terms;
-            (terms.stock, terms.lane_count) = (rng.in_range(stock), *rng.choose(&Vec::from_iter(2..=shards)));
+            (terms.stock, terms.lane_count) =
+                (rng.in_range(stock), *rng.choose(&Vec::from_iter(2..=shard_count)));
             Rc::new(LaneSale { product, is_created: Cell::new(false) })
         });
         sales.collect()
@@ -54,26 +55,29 @@ impl LaneSale {
     fn buyer_with_home_lane(&self, client: SimClient, name: &str) -> (Buyer, SimProduct) {
         let SimProduct { id: product, put_command, .. } = &self.product;
         let id: BuyerId = format!("{}-{name}", product.group()).parse().expect("valid buyer id");
-        let shard =
-            lane_shard(product, home_lane(product, &id, put_command.terms.lane_count), client.env.shards);
+        let shard = lane_shard(
+            product,
+            home_lane(product, &id, put_command.terms.lane_count),
+            client.env.shard_count,
+        );
         (Buyer { id, client }, SimProduct { id: product.clone(), shard, put_command: put_command.clone() })
     }
 }
 
 /// Runs a buyer until the clients are stopped.
 pub(super) async fn run_buyer(client: SimClient, sale: Rc<LaneSale>, number: u64) {
-    let (buyer, lane) = sale.buyer_with_home_lane(client, &number.to_string());
-    let (client, mut purchases) = (&buyer.client, 0);
+    let (buyer, home_product) = sale.buyer_with_home_lane(client, &number.to_string());
+    let (client, mut purchase_count) = (&buyer.client, 0);
     while client.may_start_work() {
         if !sale.is_created.get() {
             client.sleep_random_ms(10, 200).await;
             continue;
         }
         if client.rng.percent_chance(10) {
-            client.send(lane.shard, &ShardOp::Query(Query::Product(lane.id.clone()))).await;
+            client.send(home_product.shard, &ShardOp::Query(Query::Product(home_product.id.clone()))).await;
         }
-        purchases += 1;
-        buyer.buy(&lane, purchases).await;
+        purchase_count += 1;
+        buyer.buy(&home_product, purchase_count).await;
         client.sleep_random_ms(50, 900).await;
         // Synchronize with the other buyers, so that several lanes compete for the same units.
         if client.rng.percent_chance(30) {
@@ -114,7 +118,7 @@ pub(super) async fn run_operator(client: SimClient, sale: Rc<LaneSale>) {
 /// and one buyer must be able to reserve the rest, whichever lanes they are in.
 pub(super) async fn sell_remainder(client: SimClient, sale: Rc<LaneSale>) {
     let (env, product) = (Rc::clone(&client.env), &sale.product);
-    let available = || env.checker.borrow().lanes.available(&product.id);
+    let available = || env.checker.borrow().lanes.available_units(&product.id);
     let Some(before) = available() else { return };
     let quantity = u32::try_from(before).map_or(REMAINDER_UNITS, |units| units.min(REMAINDER_UNITS));
     let surplus = i64::try_from(before - u64::from(quantity)).expect("the stock fits in i64");
@@ -122,8 +126,8 @@ pub(super) async fn sell_remainder(client: SimClient, sale: Rc<LaneSale>) {
         adjust_stock(&client, product, -surplus, 0).await;
     }
     let name = format!("last{}", client.rng.below(100));
-    let (buyer, lane) = sale.buyer_with_home_lane(client, &name);
-    let hold = if quantity > 0 { buyer.reserve_exactly(&lane, quantity).await } else { None };
+    let (buyer, home_product) = sale.buyer_with_home_lane(client, &name);
+    let hold = if quantity > 0 { buyer.reserve_exactly(&home_product, quantity).await } else { None };
     if let Some(stranded) = available().filter(|&units| units > 0) {
         let violation =
             format!("lanes (I20): {stranded} of the last {before} units of {} are stranded", product.id);
@@ -131,7 +135,7 @@ pub(super) async fn sell_remainder(client: SimClient, sale: Rc<LaneSale>) {
     }
     if let Some(hold) = hold {
         env.timeline.increment("lanes: last units reserved");
-        buyer.cancel(&lane, hold).await;
+        buyer.cancel(&home_product, hold).await;
     }
 }
 
@@ -143,7 +147,7 @@ async fn save_product(client: &SimClient, product: &SimProduct, number: u64, is_
         ..ProductDetails::default()
     };
     let save = SaveProduct { put: product.put_command.clone(), details, paused: Some(is_paused) };
-    let scope = operator_scope(format!("PUT /v1/products/{}", product.id), number.to_string());
+    let scope = operator_idempotency_scope(format!("PUT /v1/products/{}", product.id), number.to_string());
     let result = client.submit(product.shard, Command::SaveProduct(Box::new(save)), Some(scope)).await;
     matches!(result, Some(CommandResult::Done { .. }))
 }
@@ -180,7 +184,8 @@ async fn adjust_stock(client: &SimClient, product: &SimProduct, delta: i64, numb
         let id = AdjustmentId::new(product.shard, client.unix_millis(), client.rng.next_u64());
         let reason = "counted again".parse().expect("valid reason");
         let command = AdjustStock { id, product: product.id.clone(), delta, reason };
-        let scope = operator_scope(format!("POST /v1/products/{}/stock", product.id), number.to_string());
+        let scope =
+            operator_idempotency_scope(format!("POST /v1/products/{}/stock", product.id), number.to_string());
         ShardOp::Command(Command::AdjustStock(command), Some(scope))
     };
     for _ in 0..GATHER_ATTEMPTS_MAX {
@@ -193,7 +198,7 @@ async fn adjust_stock(client: &SimClient, product: &SimProduct, delta: i64, numb
                 .await;
         }
         let result = client.send_with_retry(product.shard, make_op).await;
-        let is_possible = client.env.checker.borrow().lanes.available(&product.id) >= Some(removed);
+        let is_possible = client.env.checker.borrow().lanes.available_units(&product.id) >= Some(removed);
         if !is_possible || !matches!(result, Some(CommandResult::Refused(Refusal::StockCommitted { .. }))) {
             return;
         }

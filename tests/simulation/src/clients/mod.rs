@@ -7,11 +7,11 @@ mod catalog;
 mod client;
 mod cluster_operator;
 mod dashboard;
-mod editor;
+mod hold_editor;
 mod lanes;
 mod operator;
 mod payer;
-mod support;
+mod support_staff;
 mod waiting_lists;
 mod webhook_sender;
 
@@ -41,7 +41,7 @@ pub(crate) struct ClientDriver {
 
 impl ClientDriver {
     /// Spawns the clients. The buyers start after the operator has created the products.
-    pub(crate) fn new(env: ClientEnv, buyers: u64, rng: SimRng) -> ClientDriver {
+    pub(crate) fn new(env: ClientEnv, buyer_count: u64, rng: SimRng) -> ClientDriver {
         let mut driver = ClientDriver {
             runtime: SteppedRuntime::new(),
             env: Rc::new(env),
@@ -51,10 +51,10 @@ impl ClientDriver {
         };
         driver.spawn("operator", operator::run);
         driver.spawn("replays", operator::replay_events);
-        for number in 0..buyers {
+        for number in 0..buyer_count {
             driver.spawn(&format!("buyer {number}"), |client| buyer::run(client, number));
         }
-        driver.spawn("support", support::run);
+        driver.spawn("support", support_staff::run);
         if let Some(provider) = driver.env.provider.clone() {
             let webhooks = WebhookSender::new(driver.new_client("post"), Rc::clone(&provider));
             driver.runtime.spawn(Rc::clone(&webhooks).run());
@@ -85,7 +85,7 @@ impl ClientDriver {
 
     /// For each product whose stock is split over several shards (lanes), spawns a client that takes the
     /// remaining units.
-    pub(crate) fn sell_remainders(&self) {
+    pub(crate) fn sell_remaining_lane_stock(&self) {
         for sale in &self.env.lane_sales {
             self.spawn("remainder", |client| lanes::sell_remainder(client, Rc::clone(sale)));
         }
@@ -127,10 +127,10 @@ impl ClientDriver {
 
     /// Starts one probe for each node and shard. A probe queries the shard through the node until the shard
     /// responds. Returns a counter of the probes that are still pending.
-    pub(crate) fn start_probes(&self, shards: u16) -> Rc<Cell<usize>> {
+    pub(crate) fn start_probes(&self, shard_count: u16) -> Rc<Cell<usize>> {
         let pending = Rc::new(Cell::new(0));
         for &node in &self.env.layout.borrow().nodes {
-            for shard in (0..shards).map(ShardId) {
+            for shard in (0..shard_count).map(ShardId) {
                 pending.set(pending.get() + 1);
                 let (pending, env) = (Rc::clone(&pending), Rc::clone(&self.env));
                 self.runtime.spawn(async move {

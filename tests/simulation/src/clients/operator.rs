@@ -52,7 +52,7 @@ pub(super) async fn replay_events(client: SimClient) {
 
 /// Reads a random product, then edits its stock, pause state or details. The commands need version 2 of the
 /// shard's state machine.
-async fn edit_catalog(client: &SimClient, number: u64) {
+async fn edit_catalog(client: &SimClient, round: u64) {
     let (rng, target) = (&client.rng, client.rng.choose(&client.env.catalog.products));
     let product = || target.id.clone();
     let read = client.send_with_retry(target.shard, || ShardOp::Query(Query::Product(product()))).await;
@@ -84,7 +84,7 @@ async fn edit_catalog(client: &SimClient, number: u64) {
         }
         _ => {
             let details = ProductDetails {
-                sku: format!("SKU {number}").parse().ok(),
+                sku: format!("SKU {round}").parse().ok(),
                 buyer_can_edit: rng.percent_chance(70),
                 ..ProductDetails::default()
             };
@@ -96,7 +96,7 @@ async fn edit_catalog(client: &SimClient, number: u64) {
         }
     };
     for (step, command) in commands.into_iter().enumerate() {
-        let scope = operator_scope("catalog".to_owned(), format!("{number}-{step}"));
+        let scope = operator_idempotency_scope("catalog".to_owned(), format!("{round}-{step}"));
         let make_op = || {
             let mut command = command.clone();
             // Use a new adjustment id for each retry, as the real HTTP gateway does.
@@ -109,20 +109,22 @@ async fn edit_catalog(client: &SimClient, number: u64) {
     }
 }
 
-pub(super) async fn adjust_stock(client: &SimClient, product: &SimProduct, number: u64) {
+pub(super) async fn adjust_stock(client: &SimClient, product: &SimProduct, adjustment_number: u64) {
     let units = i64::try_from(client.rng.in_range(1..=4)).expect("the unit count fits in i64");
     let delta = if client.rng.percent_chance(60) { units } else { -units };
     let make_op = || {
         let id = AdjustmentId::new(product.shard, client.unix_millis(), client.rng.next_u64());
         let reason = "counted again".parse().expect("valid reason");
         let command = AdjustStock { id, product: product.id.clone(), delta, reason };
-        let scope =
-            operator_scope(format!("POST /v1/products/{}/stock", product.id), format!("adjust-{number}"));
+        let scope = operator_idempotency_scope(
+            format!("POST /v1/products/{}/stock", product.id),
+            format!("adjust-{adjustment_number}"),
+        );
         ShardOp::Command(Command::AdjustStock(command), Some(scope))
     };
     client.send_with_retry(product.shard, make_op).await;
 }
 
-pub(super) fn operator_scope(route: String, key: String) -> IdempotencyScope {
+pub(super) fn operator_idempotency_scope(route: String, key: String) -> IdempotencyScope {
     IdempotencyScope { principal: "operator".to_owned(), route, key }
 }

@@ -10,9 +10,9 @@ use engine::{
 use node::shard::request::ShardOp;
 
 use super::client::SimClient;
-use super::editor;
+use super::hold_editor;
 use crate::machine::ClientResult;
-use crate::provider::SimProvider;
+use crate::payment_provider::SimProvider;
 
 /// Test cards and the percentage of payment attempts that use each.
 const CARDS: [(&str, u64); 7] = [
@@ -48,10 +48,10 @@ pub(super) struct Payer<'a> {
 
 impl Payer<'_> {
     pub(super) fn payment_params(&self) -> PaymentParams {
-        let mut draw = self.client.rng.below(100);
+        let mut roll = self.client.rng.below(100);
         let card = CARDS.iter().find(|(_, share)| {
-            let is_drawn = draw < *share;
-            draw = draw.saturating_sub(*share);
+            let is_drawn = roll < *share;
+            roll = roll.saturating_sub(*share);
             is_drawn
         });
         let (method, _) = card.expect("card percentages sum to 100");
@@ -91,7 +91,7 @@ impl Payer<'_> {
             if self.client.rng.percent_chance(30) {
                 // Change the reservation's total, then resend the declined request. Its response must still
                 // show the old total, while the next attempt must charge the new total.
-                editor::edit_hold(self.client, hold).await;
+                hold_editor::edit_hold(self.client, hold).await;
                 submit().await;
             }
         }
@@ -112,7 +112,7 @@ impl Payer<'_> {
             }
             let query = ShardOp::Query(Query::Reservation(reservation, Some(self.buyer.clone())));
             let result = self.client.send(self.shard, &query).await;
-            let ClientResult::Definite(CommandResult::Done {
+            let ClientResult::Answered(CommandResult::Done {
                 response: ShardResponse::Reservation(view),
                 ..
             }) = result

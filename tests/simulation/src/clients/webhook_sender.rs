@@ -10,7 +10,7 @@ use simulator::AuditedIntent;
 use tokio::task::spawn_local;
 
 use super::client::SimClient;
-use crate::provider::SimProvider;
+use crate::payment_provider::SimProvider;
 
 /// Minimum and maximum delay of an event.
 const DELAY_RANGE_MS: (u64, u64) = (0, 5_000);
@@ -22,9 +22,9 @@ pub(crate) struct WebhookSender {
     client: SimClient,
     provider: Rc<SimProvider>,
     /// The provider's change count when the ledger was last scanned.
-    scanned_version: Cell<u64>,
+    scanned_change_count: Cell<u64>,
     object_states: RefCell<BTreeMap<String, String>>,
-    pending_count: Cell<usize>,
+    pending_delivery_count: Cell<usize>,
     event_count: Cell<u64>,
 }
 
@@ -33,23 +33,25 @@ impl WebhookSender {
         Rc::new(WebhookSender {
             client,
             provider,
-            scanned_version: Cell::new(0),
+            scanned_change_count: Cell::new(0),
             object_states: RefCell::default(),
-            pending_count: Cell::new(0),
+            pending_delivery_count: Cell::new(0),
             event_count: Cell::new(0),
         })
     }
 
     /// Returns whether all ledger changes have been scanned and all resulting events delivered.
     pub(crate) fn is_done(&self) -> bool {
-        self.pending_count.get() == 0 && self.scanned_version.get() == self.provider.change_count()
+        self.pending_delivery_count.get() == 0
+            && self.scanned_change_count.get() == self.provider.change_count()
     }
 
     /// Polls the ledger and sends events until the simulation ends.
     pub(super) async fn run(self: Rc<WebhookSender>) {
         loop {
             self.client.sleep_random_ms(20, 200).await;
-            if self.scanned_version.replace(self.provider.change_count()) == self.provider.change_count() {
+            if self.scanned_change_count.replace(self.provider.change_count()) == self.provider.change_count()
+            {
                 continue;
             }
             let ledger = self.provider.ledger();
@@ -100,16 +102,16 @@ impl WebhookSender {
         if self.client.rng.percent_chance(self.provider.plan.webhook_loss_percent) {
             return;
         }
-        let copies = 1 + u64::from(self.client.rng.percent_chance(DUPLICATE_PERCENT));
-        for _ in 0..copies {
-            self.pending_count.set(self.pending_count.get() + 1);
+        let copy_count = 1 + u64::from(self.client.rng.percent_chance(DUPLICATE_PERCENT));
+        for _ in 0..copy_count {
+            self.pending_delivery_count.set(self.pending_delivery_count.get() + 1);
             let (sender, event) = (Rc::clone(self), event.clone());
             spawn_local(async move {
                 sender.client.sleep_random_ms(DELAY_RANGE_MS.0, DELAY_RANGE_MS.1).await;
                 while !sender.client.send_webhook(&event).await {
                     sender.client.sleep_random_ms(20, 400).await;
                 }
-                sender.pending_count.set(sender.pending_count.get() - 1);
+                sender.pending_delivery_count.set(sender.pending_delivery_count.get() - 1);
             });
         }
     }

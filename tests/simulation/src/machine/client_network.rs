@@ -24,7 +24,7 @@ use crate::rng::SimRng;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ClientResult {
     /// The node returned a success or a refusal, so the outcome is known.
-    Definite(CommandResult),
+    Answered(CommandResult),
     /// The node reported that the request was not executed or that its outcome is unknown.
     Failed(SubmitError),
     /// The node was not serving, so the request was not executed.
@@ -36,7 +36,7 @@ pub(crate) enum ClientResult {
 /// What a client asks a node to do.
 pub(crate) enum ClientRequest {
     Op(ShardId, ShardOp),
-    /// A webhook from the payment provider. The node acknowledges it with [`ClientResult::Definite`].
+    /// A webhook from the payment provider. The node acknowledges it with [`ClientResult::Answered`].
     Webhook(VerifiedEvent),
     Erase(BuyerId),
     Replay(ConsumerName, ReplayStart),
@@ -73,7 +73,7 @@ pub(crate) struct ClientNetwork {
 }
 
 /// Minimum and maximum one-way latency.
-const LATENCY_MS: (u64, u64) = (1, 8);
+const LATENCY_RANGE_MS: (u64, u64) = (1, 8);
 const EMPTY_SUCCESS: CommandResult = CommandResult::Done { response: ShardResponse::Empty, replayed: false };
 
 impl ClientNetwork {
@@ -82,7 +82,7 @@ impl ClientNetwork {
     }
 
     fn arrival_time(&self) -> u64 {
-        self.clock.now_ms() + self.rng.in_range(LATENCY_MS.0..=LATENCY_MS.1)
+        self.clock.now_ms() + self.rng.in_range(LATENCY_RANGE_MS.0..=LATENCY_RANGE_MS.1)
     }
 
     fn respond(&self, result: ClientResult, reply: oneshot::Sender<ClientResult>) {
@@ -94,7 +94,7 @@ impl ClientNetwork {
         let now = self.clock.now_ms();
         let due = self.requests.borrow_mut().take_due(now);
         for request in due {
-            let machine = machines.iter().find(|machine| machine.node == request.node);
+            let machine = machines.iter().find(|machine| machine.node_id == request.node);
             match machine.filter(|machine| machine.is_serving()) {
                 Some(machine) => self.dispatch(machine, request),
                 None => self.respond(ClientResult::ConnectionRefused, request.reply),
@@ -142,7 +142,7 @@ impl ClientNetwork {
             };
             // A crashed process sends no response. The client sees a broken connection.
             if liveness.try_count_send() {
-                network.respond(response.map_or_else(ClientResult::Failed, ClientResult::Definite), reply);
+                network.respond(response.map_or_else(ClientResult::Failed, ClientResult::Answered), reply);
             }
         });
     }

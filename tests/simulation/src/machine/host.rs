@@ -23,7 +23,7 @@ use crate::rng::SimRng;
 #[derive(Debug)]
 pub(crate) struct MachineTiming {
     /// Minimum and maximum duration of a log write and its sync, in milliseconds.
-    sync_latency: Cell<(u64, u64)>,
+    sync_latency_range_ms: Cell<(u64, u64)>,
     stall_fault: RefCell<Option<FaultHandle>>,
     /// Error of the wall clock, in milliseconds.
     wall_offset_ms: Cell<i64>,
@@ -32,14 +32,14 @@ pub(crate) struct MachineTiming {
 }
 
 /// Sync latency of a healthy disk.
-const SYNC_LATENCY_MS: (u64, u64) = (1, 3);
+const SYNC_LATENCY_RANGE_MS: (u64, u64) = (1, 3);
 /// Duration of work on a blocking thread.
-const BLOCKING_WORK_MS: (u64, u64) = (1, 40);
+const BLOCKING_WORK_RANGE_MS: (u64, u64) = (1, 40);
 
 impl MachineTiming {
     pub(crate) fn new(rng: SimRng) -> Rc<MachineTiming> {
         Rc::new(MachineTiming {
-            sync_latency: Cell::new(SYNC_LATENCY_MS),
+            sync_latency_range_ms: Cell::new(SYNC_LATENCY_RANGE_MS),
             stall_fault: RefCell::default(),
             wall_offset_ms: Cell::new(0),
             wall_clock_fault: RefCell::default(),
@@ -49,18 +49,18 @@ impl MachineTiming {
 
     /// Slows syncs down to `sync_latency`.
     pub(crate) fn stall_disk(&self, sync_latency: (u64, u64), fault: FaultHandle) {
-        self.sync_latency.set(sync_latency);
+        self.sync_latency_range_ms.set(sync_latency);
         self.stall_fault.replace(Some(fault));
     }
 
     pub(crate) fn unstall_disk(&self) {
-        self.sync_latency.set(SYNC_LATENCY_MS);
+        self.sync_latency_range_ms.set(SYNC_LATENCY_RANGE_MS);
         self.stall_fault.replace(None);
     }
 
-    /// Offsets the wall clock by `offset` milliseconds.
-    pub(crate) fn skew_wall_clock(&self, offset: i64, fault: FaultHandle) {
-        self.wall_offset_ms.set(offset);
+    /// Offsets the wall clock by `offset_ms` milliseconds.
+    pub(crate) fn skew_wall_clock(&self, offset_ms: i64, fault: FaultHandle) {
+        self.wall_offset_ms.set(offset_ms);
         self.wall_clock_fault.replace(Some(fault));
     }
 
@@ -109,12 +109,12 @@ impl raft::simulation::SimulatedHost for SimHost {
     }
 
     fn blocking_delay(&self) -> Duration {
-        self.random_duration(BLOCKING_WORK_MS)
+        self.random_duration(BLOCKING_WORK_RANGE_MS)
     }
 
     fn sync_delay(&self) -> Duration {
         self.timing.stall_fault.borrow().iter().for_each(FaultHandle::mark_effective);
-        self.random_duration(self.timing.sync_latency.get())
+        self.random_duration(self.timing.sync_latency_range_ms.get())
     }
 
     fn terminate(&self) {

@@ -26,27 +26,31 @@ pub(crate) struct ProcessLiveness {
     disk: SimDisk,
     /// Number of messages and responses that the process may send before it crashes.
     sends_left: AtomicU64,
-    cause: Mutex<Option<String>>,
+    termination_cause: Mutex<Option<String>>,
 }
 
 impl std::fmt::Debug for ProcessLiveness {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Liveness").field("cause", &*self.cause()).finish_non_exhaustive()
+        f.debug_struct("Liveness").field("cause", &*self.lock_termination_cause()).finish_non_exhaustive()
     }
 }
 
 impl ProcessLiveness {
     pub(crate) fn new(disk: SimDisk) -> Arc<ProcessLiveness> {
-        Arc::new(ProcessLiveness { disk, sends_left: AtomicU64::new(u64::MAX), cause: Mutex::default() })
+        Arc::new(ProcessLiveness {
+            disk,
+            sends_left: AtomicU64::new(u64::MAX),
+            termination_cause: Mutex::default(),
+        })
     }
 
-    fn cause(&self) -> MutexGuard<'_, Option<String>> {
-        self.cause.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_termination_cause(&self) -> MutexGuard<'_, Option<String>> {
+        self.termination_cause.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns whether the process has not been terminated and its disk still has power.
     pub(crate) fn is_alive(&self) -> bool {
-        self.cause().is_none() && !self.disk.is_powered_off()
+        self.lock_termination_cause().is_none() && !self.disk.is_powered_off()
     }
 
     /// Accounts for one outgoing message or response. Returns `false` if the process crashed before sending
@@ -73,12 +77,12 @@ impl ProcessLiveness {
     /// Terminates the process. None of its later operations reach the disk.
     pub(crate) fn terminate(&self, cause: &str) {
         let cause = if self.disk.is_powered_off() { CRASHED_AT_DISK } else { cause };
-        self.cause().get_or_insert_with(|| cause.to_owned());
+        self.lock_termination_cause().get_or_insert_with(|| cause.to_owned());
         self.disk.cut_power_after(0);
     }
 
     pub(crate) fn exit_cause(&self) -> String {
-        self.cause().clone().unwrap_or_else(|| CRASHED_AT_DISK.to_owned())
+        self.lock_termination_cause().clone().unwrap_or_else(|| CRASHED_AT_DISK.to_owned())
     }
 
     /// Returns where a scheduled crash hit the process, or `None` if it ended for another reason.

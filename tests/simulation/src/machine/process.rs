@@ -20,9 +20,9 @@ use tokio::task::{JoinHandle, spawn_local};
 
 use super::host::SimHost;
 use super::liveness::ProcessLiveness;
+use crate::event_receiver::SimReceiver;
 use crate::network::Dialer;
-use crate::provider::SimProvider;
-use crate::receiver::SimReceiver;
+use crate::payment_provider::SimProvider;
 use crate::stepped_runtime::SteppedRuntime;
 
 /// A node, its payment worker and its background tasks.
@@ -97,7 +97,7 @@ impl SimProcess {
     }
 
     /// Returns a hook that terminates the simulated process after a fatal error in the Raft log.
-    pub(crate) fn on_fatal(liveness: &Arc<ProcessLiveness>) -> FatalErrorHook {
+    pub(crate) fn fatal_error_hook(liveness: &Arc<ProcessLiveness>) -> FatalErrorHook {
         let liveness = Arc::clone(liveness);
         FatalErrorHook::new(move |error| liveness.terminate(&format!("fatal log error: {error}")))
     }

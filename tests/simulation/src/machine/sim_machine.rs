@@ -15,10 +15,10 @@ use super::liveness::{LiveProcesses, ProcessLiveness};
 use super::process::{NodeState, SimProcess};
 use crate::check::InvariantChecker;
 use crate::clock::SimClock;
+use crate::event_receiver::SimReceiver;
 use crate::fault_stats::FaultHandle;
 use crate::network::{Dialer, SimNetwork};
-use crate::provider::SimProvider;
-use crate::receiver::SimReceiver;
+use crate::payment_provider::SimProvider;
 
 /// Number of lottery entries whose result (won or lost) one Raft command decides. It is low so that even a
 /// small lottery takes several commands and a fault can interrupt it.
@@ -34,7 +34,7 @@ pub(crate) enum CrashKind {
 }
 
 pub(crate) struct SimMachine {
-    pub(crate) node: u64,
+    pub(crate) node_id: u64,
     pub(crate) disk: SimDisk,
     pub(crate) timing: Rc<MachineTiming>,
     config: Config,
@@ -42,7 +42,7 @@ pub(crate) struct SimMachine {
     process: Option<SimProcess>,
     liveness: Arc<ProcessLiveness>,
     /// The time at which the current pause ends, in milliseconds.
-    paused_until: u64,
+    paused_until_ms: u64,
     pause_fault: Option<FaultHandle>,
     paused_ms: u64,
 }
@@ -54,7 +54,7 @@ pub(crate) struct MachineEnv {
     pub(crate) network: SimNetwork,
     pub(crate) processes: LiveProcesses,
     pub(crate) checker: Rc<RefCell<InvariantChecker>>,
-    pub(crate) provider: Option<Rc<SimProvider>>,
+    pub(crate) payment_provider: Option<Rc<SimProvider>>,
     pub(crate) receiver: SimReceiver,
     pub(crate) beacon: Beacon,
     pub(crate) joint_consensus_crash: JointConsensusCrashTrigger,
@@ -66,16 +66,16 @@ impl SimMachine {
         let liveness = ProcessLiveness::new(disk.clone());
         liveness.terminate("not started");
         disk.kill();
-        let node = config.node;
+        let node_id = config.node;
         SimMachine {
-            node,
+            node_id,
             disk,
             timing,
             config,
             env,
             process: None,
             liveness,
-            paused_until: 0,
+            paused_until_ms: 0,
             pause_fault: None,
             paused_ms: 0,
         }
@@ -83,23 +83,23 @@ impl SimMachine {
 
     /// Starts the node, which must not be running.
     pub(crate) fn start(&mut self) {
-        assert!(self.process.is_none(), "node {} is already running", self.node);
-        self.env.network.reset_connections(self.node);
+        assert!(self.process.is_none(), "node {} is already running", self.node_id);
+        self.env.network.reset_connections(self.node_id);
         self.liveness = ProcessLiveness::new(self.disk.clone());
-        self.env.processes.register(self.node, Arc::clone(&self.liveness));
+        self.env.processes.register(self.node_id, Arc::clone(&self.liveness));
         let MachineEnv {
             clock,
             network,
             processes,
             checker,
-            provider,
+            payment_provider,
             receiver,
             beacon,
             joint_consensus_crash,
         } = self.env.clone();
-        let dialer = Dialer::new(self.node, Arc::clone(&self.liveness), processes, network);
+        let dialer = Dialer::new(self.node_id, Arc::clone(&self.liveness), processes, network);
         let host = Rc::new(SimHost {
-            node: self.node,
+            node: self.node_id,
             clock,
             timing: Rc::clone(&self.timing),
             liveness: Arc::clone(&self.liveness),
@@ -112,15 +112,15 @@ impl SimMachine {
             archive_index: node::archive::IndexStorage::Memory,
             disk,
             write_mode: WriteMode::Deferred,
-            on_fatal: SimProcess::on_fatal(&self.liveness),
+            on_fatal: SimProcess::fatal_error_hook(&self.liveness),
             transport: Arc::new(dialer.clone()),
             tls: None,
             beacon,
             draw_entries_per_command: DRAW_ENTRIES_PER_COMMAND,
         };
-        self.env.checker.borrow_mut().on_process_start(self.node);
+        self.env.checker.borrow_mut().on_process_start(self.node_id);
         self.process =
-            Some(SimProcess::start(host, node_env, &dialer, self.config.clone(), provider, receiver));
+            Some(SimProcess::start(host, node_env, &dialer, self.config.clone(), payment_provider, receiver));
     }
 
     /// Makes the next process support the newest state machine version.
@@ -131,7 +131,7 @@ impl SimMachine {
     /// Advances time by one millisecond.
     pub(crate) fn step(&mut self) {
         let Some(process) = &mut self.process else { return };
-        if self.env.clock.now_ms() < self.paused_until {
+        if self.env.clock.now_ms() < self.paused_until_ms {
             self.paused_ms += 1;
             self.pause_fault.iter().for_each(FaultHandle::mark_effective);
             return;
@@ -144,11 +144,11 @@ impl SimMachine {
 
     /// Pauses the process until the time `until`.
     pub(crate) fn pause(&mut self, until: u64, fault: FaultHandle) {
-        (self.paused_until, self.pause_fault) = (until, Some(fault));
+        (self.paused_until_ms, self.pause_fault) = (until, Some(fault));
     }
 
     pub(crate) fn resume(&mut self) {
-        (self.paused_until, self.pause_fault) = (0, None);
+        (self.paused_until_ms, self.pause_fault) = (0, None);
     }
 
     pub(crate) fn process(&self) -> Option<&SimProcess> {
@@ -190,11 +190,11 @@ impl SimMachine {
         }
         self.resume();
         self.paused_ms = 0;
-        self.env.network.stop_listening(self.node);
+        self.env.network.stop_listening(self.node_id);
         match kind {
             CrashKind::Kill => {
                 self.disk.kill();
-                self.env.network.on_process_killed(self.node);
+                self.env.network.on_process_killed(self.node_id);
             }
             // Peers get no reset. Their connections stay silent until the machine restarts and resets them.
             CrashKind::PowerLoss(seed) => self.disk.crash(seed),

@@ -69,12 +69,12 @@ impl Dialer {
         }
         let (outbound, inbound) = (Pipe::new(self.node, to), Pipe::new(to, self.node));
         self.network.add_connection([Arc::clone(&outbound), Arc::clone(&inbound)]);
-        let accepted = self.stream(&inbound, &outbound, &peer_liveness);
+        let accepted = self.new_stream(&inbound, &outbound, &peer_liveness);
         incoming.send((accepted, peer_address(self.node))).map_err(|_| refused())?;
-        Ok(self.stream(&outbound, &inbound, &self.liveness))
+        Ok(self.new_stream(&outbound, &inbound, &self.liveness))
     }
 
-    fn stream(
+    fn new_stream(
         &self,
         outbound: &Arc<Pipe>,
         inbound: &Arc<Pipe>,

@@ -55,7 +55,7 @@ impl Links {
         update(self.0.entry((from, to)).or_insert(HEALTHY_LINK));
     }
 
-    pub(crate) fn clear(&mut self) {
+    pub(crate) fn heal_all(&mut self) {
         self.0.clear();
     }
 

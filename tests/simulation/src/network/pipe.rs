@@ -96,15 +96,15 @@ impl Pipe {
     /// Delivers the segments that are due and returns their size in bytes.
     pub(crate) fn deliver(&self, now: u64) -> usize {
         let mut state = self.state();
-        let mut bytes = 0;
+        let mut delivered_bytes = 0;
         while let Some((_, segment)) = state.in_flight.pop_front_if(|(arrives_at, _)| *arrives_at <= now) {
-            bytes += segment.len();
+            delivered_bytes += segment.len();
             state.arrived_segments.push_back(segment);
         }
-        if bytes > 0 || state.is_write_closed {
+        if delivered_bytes > 0 || state.is_write_closed {
             state.read_waker.take().into_iter().for_each(Waker::wake);
         }
-        bytes
+        delivered_bytes
     }
 
     /// Resets the pipe for both sides.

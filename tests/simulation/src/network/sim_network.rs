@@ -100,7 +100,7 @@ impl SimNetwork {
     }
 
     pub(crate) fn heal_links(&self) {
-        self.lock_state().links.clear();
+        self.lock_state().links.heal_all();
     }
 
     /// Returns whether either direction between two nodes is cut, which blocks a handshake.

@@ -41,7 +41,7 @@ const CONVERGENCE_TIMEOUT_MS: u64 = 10_000;
 
 /// Waits for all activity to finish, then runs the final checks.
 pub(super) fn run(sim: &mut Simulation) {
-    let pending_probes = sim.clients.start_probes(sim.plan.shards);
+    let pending_probes = sim.clients.start_probes(sim.plan.shard_count);
     run_until(sim, RECOVERY_TIMEOUT_MS, "recovery (I10): not every node served every shard", |_| {
         pending_probes.get() == 0
     });
@@ -74,7 +74,7 @@ pub(super) fn run(sim: &mut Simulation) {
         sim.checker.borrow().live_reservations().next().is_none()
     });
     check_lanes(sim);
-    placement_checks::run(sim);
+    placement_checks::check_placement(sim);
     run_until(sim, DELIVERY_TIMEOUT_MS, "delivery (I13): events were not delivered", |sim| {
         sim.checker.borrow().are_events_delivered()
     });
@@ -99,7 +99,7 @@ fn check_lanes(sim: &mut Simulation) {
     });
     // Sell only if no shard has archived orders yet, because archived products cannot be sold.
     if sim.checker.borrow().reference_shards().all(|(_, reference)| reference.order_history().is_none()) {
-        sim.clients.sell_remainders();
+        sim.clients.sell_remaining_lane_stock();
         run_until(sim, CLIENTS_TIMEOUT_MS, "lanes (I20): the last units were not sold", |sim| {
             sim.clients.active_count() == 0
         });
@@ -113,7 +113,7 @@ fn check_not_vacuous(sim: &Simulation) -> Option<String> {
     let mut requests =
         checker.reference_shards().flat_map(|(_, reference)| reference.reserve_requests.values().flatten());
     let has_grants = requests.any(|request| matches!(request.outcome, Outcome::Done(_)));
-    let has_faults = sim.fault_stats.has_injected();
+    let has_faults = sim.fault_stats.has_injected_faults();
     (!has_grants || !has_faults)
         .then(|| format!("vacuous run: attempts granted: {has_grants}, faults injected: {has_faults}"))
 }
@@ -160,9 +160,9 @@ fn check_payments(sim: &mut Simulation) {
     let Some(provider) = sim.provider.clone() else { return };
     let deadline = sim.clock.now_ms() + POLL_TIMEOUT_MS;
     while sim.is_passing() {
-        let (ledger, is_last) = (provider.ledger(), sim.clock.now_ms() >= deadline);
+        let (ledger, is_past_deadline) = (provider.ledger(), sim.clock.now_ms() >= deadline);
         let violations = sim.checker.borrow().payments.violations(&ledger);
-        if is_last || (violations.is_empty() && are_payments_settled(sim)) {
+        if is_past_deadline || (violations.is_empty() && are_payments_settled(sim)) {
             let captured = ledger.accounts.iter().map(|account| account.totals.captured_charges).sum();
             sim.timeline.increment_by("payments captured", captured);
             sim.checker.borrow_mut().report_violations(violations);
@@ -188,7 +188,7 @@ fn audit_replicas(sim: &mut Simulation) {
     if !sim.is_passing() {
         return;
     }
-    let first_indexes: BTreeMap<ShardId, u64> = sim
+    let converged_indexes: BTreeMap<ShardId, u64> = sim
         .checker
         .borrow()
         .reference_shards()
@@ -196,9 +196,9 @@ fn audit_replicas(sim: &mut Simulation) {
         .collect();
     let (snapshots, pending) = (Rc::new(RefCell::new(Vec::new())), Rc::new(Cell::new(0_usize)));
     for slot in &sim.slots {
-        let node_id = slot.machine.node;
+        let node_id = slot.machine.node_id;
         let is_voter = |shard: &ShardId| sim.checker.borrow().membership.is_voter(node_id, *shard);
-        for shard in (0..sim.plan.shards).map(ShardId).filter(is_voter) {
+        for shard in (0..sim.plan.shard_count).map(ShardId).filter(is_voter) {
             let Some(process) = slot.machine.process() else {
                 sim.report_violation(format!("recovery (I10): node {node_id} is not running at the end"));
                 continue;
@@ -222,7 +222,7 @@ fn audit_replicas(sim: &mut Simulation) {
         };
         // Background tasks may have added log entries since the replicas converged, so accept the hash of any
         // state since then.
-        let expected = sim.checker.borrow().reference_shard(shard).hashes_from(first_indexes[&shard]);
+        let expected = sim.checker.borrow().reference_shard(shard).hashes_from(converged_indexes[&shard]);
         let mut violations = Vec::new();
         if !expected.contains(&snapshot.state_hash())
             || snapshot.recompute_state_hash() != snapshot.state_hash()

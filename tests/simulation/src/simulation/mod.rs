@@ -39,15 +39,15 @@ pub(crate) struct RunReport {
 
 /// Runs one simulation from `seed`: injects faults, heals them and checks the final state. If `is_verbose`,
 /// prints each event as it happens.
-pub(crate) fn run(seed: u64, nodes: u64, focus: Option<RunFocus>, is_verbose: bool) -> RunReport {
-    let mut sim = Simulation::new(seed, nodes, focus, is_verbose);
+pub(crate) fn run(seed: u64, node_count: u64, focus: Option<RunFocus>, is_verbose: bool) -> RunReport {
+    let mut sim = Simulation::new(seed, node_count, focus, is_verbose);
     let mut nemesis = Nemesis::new(SimRng::new(seed).fork("nemesis"));
     let fault_phase_ms = sim.plan.fault_phase_ms;
     run_fault_phase(&mut sim, &mut nemesis, fault_phase_ms);
     if let Some(phase) = sim.plan.archive_phase.filter(|_| sim.is_passing()) {
         run_archive_phase(&mut sim, &mut nemesis, phase);
     }
-    let is_faultless = !sim.fault_stats.has_effective();
+    let is_faultless = !sim.fault_stats.has_effective_faults();
     sim.timeline.increment_by("runs without an effective fault", is_faultless.into());
     build_report(&sim, seed)
 }

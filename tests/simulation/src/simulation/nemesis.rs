@@ -10,7 +10,7 @@ use super::simulation::Simulation;
 use crate::fault_stats::FaultHandle;
 use crate::machine::{CrashKind, NodeState, SimProcess};
 use crate::network::{self, RETRANSMIT_DELAY_MS};
-use crate::provider::ProviderLinkConditions;
+use crate::payment_provider::ProviderLinkConditions;
 use crate::rng::SimRng;
 
 const HOUR_MS: i64 = 3_600_000;
@@ -45,8 +45,8 @@ impl Nemesis {
     /// Applies the repairs that are due and injects a fault if one is due.
     pub(crate) fn step(&mut self, sim: &mut Simulation) {
         let now = sim.clock.now_ms();
-        let due = self.repairs.extract_if(.., |(due_at, _)| *due_at <= now).collect::<Vec<_>>();
-        due.into_iter().for_each(|(_, repair)| self.repair(sim, repair));
+        let due_repairs = self.repairs.extract_if(.., |(due_at, _)| *due_at <= now).collect::<Vec<_>>();
+        due_repairs.into_iter().for_each(|(_, repair)| self.repair(sim, repair));
         if sim.plan.upgrade_at == Some(now) {
             sim.timeline.log(format_args!("upgrading node {LAST_UPGRADED_NODE}"));
             sim.timeline.increment("rolling upgrades");
@@ -55,12 +55,12 @@ impl Nemesis {
         }
         if now >= self.next_fault_at {
             let fault = *self.rng.choose(&sim.plan.faults);
-            let handle = sim.fault_stats.register(fault.name());
+            let handle = sim.fault_stats.record_injected(fault.name());
             sim.checker.borrow_mut().expiry.healthy_since = None;
             self.inject(sim, fault, handle);
             self.next_fault_at = now + self.rng.in_range(sim.plan.fault_interval_ms.clone());
         }
-        self.update_health(sim);
+        self.update_healthy_since(sim);
     }
 
     /// Heals all faults except wall-clock skew, and schedules stopped nodes to restart.
@@ -109,7 +109,7 @@ impl Nemesis {
         self.next_fault_at = now + self.rng.in_range(1_000..=2_500);
     }
 
-    fn update_health(&self, sim: &Simulation) {
+    fn update_healthy_since(&self, sim: &Simulation) {
         let are_all_serving = sim.slots.iter().all(|slot| slot.machine.is_serving());
         let expiry = &mut sim.checker.borrow_mut().expiry;
         let is_healthy = self.repairs.is_empty() && are_all_serving;
@@ -157,7 +157,7 @@ impl Nemesis {
     }
 
     fn inject(&mut self, sim: &mut Simulation, fault: FaultKind, handle: FaultHandle) {
-        let node = *self.rng.choose(&sim.nodes());
+        let node = *self.rng.choose(&sim.node_ids());
         sim.timeline.log(format_args!("injecting {fault:?}, node {node}"));
         match fault {
             FaultKind::Kill => {
@@ -172,17 +172,17 @@ impl Nemesis {
                 }
             }
             FaultKind::PowerLoss => {
-                let (seed, disk_ops) = (self.rng.next_u64(), self.rng.below(40));
-                sim.slot(node).schedule_crash(CrashKind::PowerLoss(seed), handle, disk_ops);
+                let (seed, disk_op_count) = (self.rng.next_u64(), self.rng.below(40));
+                sim.slot(node).schedule_crash(CrashKind::PowerLoss(seed), handle, disk_op_count);
             }
             FaultKind::KillBeforeDiskOp => {
-                let disk_ops = self.rng.below(40);
-                sim.slot(node).schedule_crash(CrashKind::Kill, handle, disk_ops);
+                let disk_op_count = self.rng.below(40);
+                sim.slot(node).schedule_crash(CrashKind::Kill, handle, disk_op_count);
             }
             FaultKind::KillBeforeSend => {
-                let sends = self.rng.below(60);
+                let send_count = self.rng.below(60);
                 let slot = sim.slot(node);
-                slot.machine.liveness().crash_after_sends(sends);
+                slot.machine.liveness().crash_after_sends(send_count);
                 slot.send_crash_fault = Some(handle);
             }
             FaultKind::KillInJointConsensus => sim.machine_env.joint_consensus_crash.set(Some(handle)),
@@ -235,11 +235,11 @@ impl Nemesis {
                 self.schedule_repair(sim, 500, 5_000, Repair::DiskStall(node));
             }
             FaultKind::SyncFailure => {
-                let syncs = self.rng.below(20);
+                let sync_count = self.rng.below(20);
                 let slot = sim.slot(node);
                 slot.may_exit = true;
                 slot.sync_fault = Some((slot.machine.disk.failed_syncs(), handle));
-                slot.machine.disk.fail_sync_after(syncs);
+                slot.machine.disk.fail_sync_after(sync_count);
             }
             FaultKind::DiskFull => {
                 let slot = sim.slot(node);
@@ -325,7 +325,7 @@ impl Nemesis {
     /// Returns a random minority that includes `node`. With five or more nodes, a deposed leader can keep
     /// followers on its side.
     fn random_minority(&self, sim: &Simulation, node: u64) -> BTreeSet<u64> {
-        let nodes = &sim.nodes();
+        let nodes = &sim.node_ids();
         let minority = (1..nodes.len() / 2).map(|_| *self.rng.choose(nodes)).chain([node]).collect();
         sim.timeline.log(format_args!("minority: {minority:?}"));
         minority
@@ -334,20 +334,20 @@ impl Nemesis {
     fn crash_several(&mut self, sim: &mut Simulation, spared_node: u64, handle: &FaultHandle) {
         let crashes_all = self.rng.percent_chance(50);
         let is_power_loss = self.rng.percent_chance(50);
-        let mut crashed = 0;
+        let mut crash_count = 0;
         let spared = self.random_minority(sim, spared_node);
-        for node in sim.nodes().into_iter().filter(|node| crashes_all || !spared.contains(node)) {
+        for node in sim.node_ids().into_iter().filter(|node| crashes_all || !spared.contains(node)) {
             let seed = self.rng.next_u64();
             let kind = if is_power_loss { CrashKind::PowerLoss(seed) } else { CrashKind::Kill };
-            crashed += u32::from(self.crash(sim, node, kind));
+            crash_count += u32::from(self.crash(sim, node, kind));
         }
-        if crashed >= 2 {
+        if crash_count >= 2 {
             handle.mark_effective();
         }
     }
 
     fn cut_links(&mut self, sim: &Simulation, handle: &FaultHandle, should_cut: impl Fn(u64, u64) -> bool) {
-        for (from, to) in ordered_node_pairs(&sim.nodes()).filter(|&(from, to)| should_cut(from, to)) {
+        for (from, to) in ordered_node_pairs(&sim.node_ids()).filter(|&(from, to)| should_cut(from, to)) {
             sim.network.update_link(from, to, |conditions| conditions.partition_fault = Some(handle.clone()));
         }
         self.schedule_repair(sim, 200, 6_000, Repair::Links);
@@ -355,7 +355,7 @@ impl Nemesis {
 
     fn degrade_links(&mut self, sim: &Simulation, node: u64, update: impl Fn(&mut network::LinkConditions)) {
         let affects_all_links = self.rng.percent_chance(40);
-        for (from, to) in ordered_node_pairs(&sim.nodes())
+        for (from, to) in ordered_node_pairs(&sim.node_ids())
             .filter(|&(from, to)| affects_all_links || from == node || to == node)
         {
             sim.network.update_link(from, to, &update);

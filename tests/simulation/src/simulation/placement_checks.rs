@@ -14,7 +14,7 @@ const DELETION_TIMEOUT_MS: u64 = 15_000;
 /// Interval between checks of the files on the nodes' disks.
 const DISK_CHECK_INTERVAL_MS: u64 = 50;
 
-pub(super) fn run(sim: &mut Simulation) {
+pub(super) fn check_placement(sim: &mut Simulation) {
     if !sim.is_passing() {
         return;
     }
@@ -33,19 +33,19 @@ fn are_replicas_in_place(sim: &Simulation) -> bool {
     let checker = sim.checker.borrow();
     sim.slots.iter().map(|slot| &slot.machine).all(|machine| {
         let Some(NodeState::Up(node)) = machine.state() else { return false };
-        (0..sim.plan.shards).map(ShardId).all(|shard| {
-            if checker.membership.is_voter(machine.node, shard) {
+        (0..sim.plan.shard_count).map(ShardId).all(|shard| {
+            if checker.membership.is_voter(machine.node_id, shard) {
                 return node.serves_shard(shard);
             }
             !node.serves_shard(shard)
-                && checker.last_applied(machine.node, shard).is_none()
-                && !has_files(machine, shard)
+                && checker.last_applied(machine.node_id, shard).is_none()
+                && !has_shard_files(machine, shard)
         })
     })
 }
 
 /// Returns whether the machine has a non-empty snapshot, event journal or order archive file of `shard`.
-fn has_files(machine: &SimMachine, ShardId(shard): ShardId) -> bool {
+fn has_shard_files(machine: &SimMachine, ShardId(shard): ShardId) -> bool {
     let prefixes =
         [format!("snapshots/shard-{shard:05}."), format!("journal/{shard}/"), format!("archive/{shard}/")];
     let is_of_shard = |path: &PathBuf| prefixes.iter().any(|prefix| path.to_string_lossy().contains(prefix));

@@ -12,9 +12,9 @@ use node::{Config, NodeAttributes, RaftTiming, Role};
 
 use super::scale_plan::ScalePlan;
 use crate::cluster_layout::ClusterLayout;
+use crate::event_receiver::ReceiverPlan;
 use crate::network::peer_address;
-use crate::provider::ProviderPlan;
-use crate::receiver::ReceiverPlan;
+use crate::payment_provider::ProviderPlan;
 use crate::rng::SimRng;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -132,10 +132,10 @@ impl FaultKind {
 #[derive(Clone, Debug)]
 pub(crate) struct RunPlan {
     /// The number of replicas per shard at the start of the run.
-    replicas: u64,
+    replica_count: u64,
     pub(crate) scale: ScalePlan,
-    pub(crate) shards: u16,
-    pub(crate) buyers: u64,
+    pub(crate) shard_count: u16,
+    pub(crate) buyer_count: u64,
     /// Whether the run adds sales with a queue, a waitlist and a lottery draw, and separate buyers for them.
     pub(crate) has_waiting_list_sales: bool,
     /// Duration of the fault injection phase.
@@ -186,17 +186,18 @@ const LONG_FAULTS_FACTOR: u64 = 8;
 
 /// Minimum duration of the fault phase in a run that changes the cluster's nodes or replicas. It leaves time
 /// for several changes.
-const CHANGES_PHASE_MS_MIN: u64 = 16_000;
+const CLUSTER_CHANGE_PHASE_MS_MIN: u64 = 16_000;
 /// Among the runs with cluster changes, the percentage in which leaders are killed in joint consensus.
 const JOINT_CONSENSUS_KILL_PERCENT: u64 = 70;
 
 impl RunPlan {
-    pub(crate) fn random(rng: &SimRng, nodes: u64) -> RunPlan {
-        let possible: &[FaultKind] = if nodes == 1 { &SINGLE_NODE_FAULTS } else { &CLUSTER_FAULTS };
+    pub(crate) fn random(rng: &SimRng, node_count: u64) -> RunPlan {
+        let possible_faults: &[FaultKind] =
+            if node_count == 1 { &SINGLE_NODE_FAULTS } else { &CLUSTER_FAULTS };
         let mut faults: BTreeSet<FaultKind> = BTreeSet::new();
         let kind_count = rng.in_range(2..=7);
         while (faults.len() as u64) < kind_count {
-            faults.insert(*rng.choose(possible));
+            faults.insert(*rng.choose(possible_faults));
         }
         let upgrade_at = rng.percent_chance(UPGRADE_PERCENT).then(|| rng.in_range(3_000..=7_000));
         let provider = rng.percent_chance(50).then(|| ProviderPlan::random(rng, upgrade_at.is_some()));
@@ -211,14 +212,14 @@ impl RunPlan {
             fault_phase_ms: rng.in_range(8_000..=12_000),
         });
         // A single node has no other copy of a file.
-        if nodes > 1 && rng.percent_chance(if archive_phase.is_some() { 50 } else { 15 }) {
+        if node_count > 1 && rng.percent_chance(if archive_phase.is_some() { 50 } else { 15 }) {
             faults.insert(FaultKind::FileDamage);
         }
         let mut plan = RunPlan {
-            replicas: nodes,
+            replica_count: node_count,
             scale: ScalePlan::default(),
-            shards: u16::try_from(rng.in_range(1..=3)).expect("the shard count fits in u16"),
-            buyers: rng.in_range(10..=40),
+            shard_count: u16::try_from(rng.in_range(1..=3)).expect("the shard count fits in u16"),
+            buyer_count: rng.in_range(10..=40),
             fault_phase_ms: rng.in_range(8_000..=20_000) * fault_duration_factor.min(3),
             fault_duration_factor,
             faults: faults.into_iter().collect(),
@@ -240,7 +241,7 @@ impl RunPlan {
         };
         if plan.has_waiting_list_sales {
             // Keeps the total number of buyers, and so the cost of the run, about the same.
-            plan.buyers /= 2;
+            plan.buyer_count /= 2;
         }
         plan
     }
@@ -250,12 +251,12 @@ impl RunPlan {
     pub(super) fn with_scale(mut self, scale: ScalePlan, rng: &SimRng) -> RunPlan {
         if !scale.is_basic() {
             // Lanes need at least two shards. Two shards also give every initial storage node a replica.
-            (self.scale, self.shards) = (scale, self.shards.max(2));
+            (self.scale, self.shard_count) = (scale, self.shard_count.max(2));
             // Offsets some of the cost of the extra nodes and buyers.
-            self.buyers /= 2;
+            self.buyer_count /= 2;
         }
         if scale.has_cluster_changes {
-            self.fault_phase_ms = self.fault_phase_ms.max(CHANGES_PHASE_MS_MIN);
+            self.fault_phase_ms = self.fault_phase_ms.max(CLUSTER_CHANGE_PHASE_MS_MIN);
             self.faults.extend(
                 rng.percent_chance(JOINT_CONSENSUS_KILL_PERCENT).then_some(FaultKind::KillInJointConsensus),
             );
@@ -264,8 +265,12 @@ impl RunPlan {
     }
 
     pub(super) fn initial_layout(&self) -> ClusterLayout {
-        let replicas = u16::try_from(self.replicas).expect("the replica count fits in u16");
-        ClusterLayout::initial(replicas, self.replicas + self.scale.extra_nodes, self.scale.gateways)
+        let replica_count = u16::try_from(self.replica_count).expect("the replica count fits in u16");
+        ClusterLayout::initial(
+            replica_count,
+            self.replica_count + self.scale.extra_node_count,
+            self.scale.gateway_count,
+        )
     }
 
     /// Returns whether shards may lose a replica or shrink to a single replica. They may not if the run skews
@@ -279,7 +284,7 @@ impl RunPlan {
     pub(crate) fn node_config(&self, node: u64, layout: &ClusterLayout) -> Config {
         let gateways = layout.nodes.iter().filter(|node| layout.gateways.contains(node));
         let millis = Duration::from_millis;
-        let is_old = node == LAST_UPGRADED_NODE && self.upgrade_at.is_some();
+        let runs_old_version = node == LAST_UPGRADED_NODE && self.upgrade_at.is_some();
         Config {
             cluster: "simulated".to_owned(),
             node,
@@ -288,8 +293,8 @@ impl RunPlan {
             attributes: gateways
                 .map(|&node| (node, NodeAttributes { zone: None, role: Role::Gateway }))
                 .collect(),
-            replica_count: layout.replicas,
-            shard_count: self.shards,
+            replica_count: layout.replica_count,
+            shard_count: self.shard_count,
             data_dir: "/data".into(),
             timing: RaftTiming {
                 heartbeat: millis(50),
@@ -305,7 +310,7 @@ impl RunPlan {
                 ..JournalRetention::default()
             },
             archive_after: self.archive_phase.map(|_| Duration::ZERO),
-            max_state_machine_version: if is_old {
+            max_state_machine_version: if runs_old_version {
                 engine::INITIAL_STATE_MACHINE_VERSION
             } else {
                 engine::MAX_STATE_MACHINE_VERSION

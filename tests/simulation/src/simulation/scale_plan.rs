@@ -19,8 +19,8 @@ pub(crate) enum RunFocus {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ScalePlan {
     /// How many more storage nodes than replicas per shard the cluster starts with.
-    pub(crate) extra_nodes: u64,
-    pub(crate) gateways: u64,
+    pub(crate) extra_node_count: u64,
+    pub(crate) gateway_count: u64,
     /// Whether an operator adds, removes and replaces nodes during the run.
     pub(crate) has_cluster_changes: bool,
     pub(crate) has_lanes: bool,
@@ -34,26 +34,26 @@ const CLUSTER_CHANGES_PERCENT: u64 = 20;
 const LANES_PERCENT: u64 = 25;
 /// The largest replica count at which a run may get extra nodes, because each node slows a run down.
 /// [`RunFocus::Membership`] overrides this limit.
-const EXTRA_NODES_REPLICAS_MAX: u64 = 3;
+const REPLICAS_MAX_FOR_EXTRA_NODES: u64 = 3;
 
 impl ScalePlan {
-    pub(super) fn random(rng: &SimRng, replicas: u64, focus: Option<RunFocus>) -> ScalePlan {
-        let (kind, has_lanes) = (rng.below(100), rng.percent_chance(LANES_PERCENT));
-        let is_small = replicas <= EXTRA_NODES_REPLICAS_MAX;
-        let has_cluster_changes =
-            focus.map_or(is_small && kind < CLUSTER_CHANGES_PERCENT, |focus| focus == RunFocus::Membership);
-        let (extra_nodes, gateways) = if has_cluster_changes {
+    pub(super) fn random(rng: &SimRng, replica_count: u64, focus: Option<RunFocus>) -> ScalePlan {
+        let (percentile, has_lanes) = (rng.below(100), rng.percent_chance(LANES_PERCENT));
+        let is_small = replica_count <= REPLICAS_MAX_FOR_EXTRA_NODES;
+        let has_cluster_changes = focus
+            .map_or(is_small && percentile < CLUSTER_CHANGES_PERCENT, |focus| focus == RunFocus::Membership);
+        let (extra_node_count, gateway_count) = if has_cluster_changes {
             (rng.below(2), rng.below(2))
-        } else if is_small && kind >= 100 - EXTRA_NODES_PERCENT {
-            (rng.in_range(1..=replicas.min(2)), 1)
+        } else if is_small && percentile >= 100 - EXTRA_NODES_PERCENT {
+            (rng.in_range(1..=replica_count.min(2)), 1)
         } else {
             (0, 0)
         };
         match focus {
             Some(RunFocus::Basic) => ScalePlan::default(),
             _ => ScalePlan {
-                extra_nodes,
-                gateways,
+                extra_node_count,
+                gateway_count,
                 has_cluster_changes,
                 has_lanes: has_lanes || focus == Some(RunFocus::Lanes),
             },
@@ -61,6 +61,6 @@ impl ScalePlan {
     }
 
     pub(super) fn is_basic(self) -> bool {
-        self.extra_nodes + self.gateways == 0 && !self.has_cluster_changes && !self.has_lanes
+        self.extra_node_count + self.gateway_count == 0 && !self.has_cluster_changes && !self.has_lanes
     }
 }

@@ -9,19 +9,19 @@ use node::journal::JournalRetention;
 
 use super::plan::RunPlan;
 use super::scale_plan::{RunFocus, ScalePlan};
-use crate::beacon::SimBeacon;
 use crate::check::{InvariantChecker, OpHistory, duplicate_charges};
 use crate::clients::{ClientDriver, ClientEnv, LaneSale, SimCatalog, WaitingListSale};
 use crate::clock::SimClock;
 use crate::cluster_layout::{ClusterLayout, MachineRequest};
+use crate::event_receiver::SimReceiver;
 use crate::fault_stats::{FaultHandle, FaultStats};
 use crate::machine::{
     ClientLink, ClientNetwork, CrashKind, CrashPoint, LiveProcesses, MachineEnv, MachineTiming, NodeState,
     SimMachine, SimProcess,
 };
 use crate::network::{SegmentDelivery, SimNetwork};
-use crate::provider::SimProvider;
-use crate::receiver::SimReceiver;
+use crate::payment_provider::SimProvider;
+use crate::randomness_beacon::SimBeacon;
 use crate::rng::SimRng;
 use crate::timeline::RunTimeline;
 use crate::watchdog::{self, Watchdog};
@@ -122,17 +122,17 @@ pub(crate) struct Simulation {
 
 impl Simulation {
     /// Builds the simulation for `seed`. If `is_verbose`, the timeline is printed during the run.
-    pub(crate) fn new(seed: u64, nodes: u64, focus: Option<RunFocus>, is_verbose: bool) -> Simulation {
+    pub(crate) fn new(seed: u64, node_count: u64, focus: Option<RunFocus>, is_verbose: bool) -> Simulation {
         let (rng, clock) = (SimRng::new(seed), SimClock::default());
         // Waiting lists and cluster scaling get their own generators, so that their random choices do not
         // change the rest of the run.
         let (waiting_list_rng, scale_rng) =
             (SimRng::new(seed).fork("access"), SimRng::new(seed).fork("scale"));
-        let scale = ScalePlan::random(&scale_rng, nodes, focus);
-        let plan = RunPlan::random(&rng.fork("plan"), nodes).with_scale(scale, &scale_rng);
+        let scale = ScalePlan::random(&scale_rng, node_count, focus);
+        let plan = RunPlan::random(&rng.fork("plan"), node_count).with_scale(scale, &scale_rng);
         let timeline = Rc::new(RunTimeline::new(clock.clone(), is_verbose));
         let mut checker =
-            InvariantChecker::new(clock.clone(), Rc::clone(&timeline), plan.shards, plan.receiver);
+            InvariantChecker::new(clock.clone(), Rc::clone(&timeline), plan.shard_count, plan.receiver);
         if plan.event_retention < JournalRetention::default().max_age {
             checker.allow_event_expiry();
         }
@@ -140,8 +140,12 @@ impl Simulation {
             (SimBeacon::random(waiting_list_rng.fork("beacon")), Vec::new());
         if plan.has_waiting_list_sales {
             checker.enable_waiting_list_checks(&beacon.signer);
-            let sales =
-                WaitingListSale::random(&waiting_list_rng, plan.shards, plan.provider.is_some(), &beacon);
+            let sales = WaitingListSale::random_of_each_kind(
+                &waiting_list_rng,
+                plan.shard_count,
+                plan.provider.is_some(),
+                &beacon,
+            );
             waiting_list_sales.extend(sales.map(Rc::new));
         }
         let checker = Rc::new(RefCell::new(checker));
@@ -156,9 +160,9 @@ impl Simulation {
             network: network.clone(),
             processes: LiveProcesses::default(),
             checker: Rc::clone(&checker),
-            provider: provider.clone(),
+            payment_provider: provider.clone(),
             receiver: receiver.clone(),
-            beacon: beacon.for_node(),
+            beacon: beacon.node_beacon(),
             joint_consensus_crash: Rc::default(),
         };
         let layout = plan.initial_layout();
@@ -166,24 +170,24 @@ impl Simulation {
         let slots = layout.nodes.iter().copied().map(new_slot).collect();
         let layout = Rc::new(RefCell::new(layout));
         let lane_sales =
-            scale.has_lanes.then(|| LaneSale::random(&scale_rng, plan.shards, provider.is_some()));
+            scale.has_lanes.then(|| LaneSale::random(&scale_rng, plan.shard_count, provider.is_some()));
         let client_env = ClientEnv {
             clock: clock.clone(),
             link: ClientLink(Rc::clone(&client_network)),
             history: Rc::clone(&history),
             checker: Rc::clone(&checker),
             timeline: Rc::clone(&timeline),
-            catalog: SimCatalog::random(&rng.fork("shelf"), plan.shards, provider.is_some()),
+            catalog: SimCatalog::random(&rng.fork("shelf"), plan.shard_count, provider.is_some()),
             waiting_list_sales,
             lane_sales: lane_sales.unwrap_or_default(),
             layout: Rc::clone(&layout),
-            shards: plan.shards,
+            shard_count: plan.shard_count,
             consumer: plan.receiver.cursor_name(),
             provider: provider.clone(),
             known_orders: RefCell::default(),
             may_start_work: Cell::new(true),
         };
-        let clients = ClientDriver::new(client_env, plan.buyers, rng.fork("crowd"));
+        let clients = ClientDriver::new(client_env, plan.buyer_count, rng.fork("crowd"));
         timeline.log(format_args!("seed {seed}: {plan:?}"));
         let watchdog = Watchdog::start();
         let (step_order_rng, restart_rng) = (rng.fork("order"), rng.fork("restarts"));
@@ -219,12 +223,12 @@ impl Simulation {
 
     pub(crate) fn slot(&mut self, node: u64) -> &mut NodeSlot {
         let mut slots = self.slots.iter_mut().chain(&mut self.retired_slots);
-        slots.find(|slot| slot.machine.node == node).expect("every node has a slot")
+        slots.find(|slot| slot.machine.node_id == node).expect("every node has a slot")
     }
 
     /// Returns the nodes that have a machine, including those that are joining or leaving.
-    pub(crate) fn nodes(&self) -> Vec<u64> {
-        self.slots.iter().map(|slot| slot.machine.node).collect()
+    pub(crate) fn node_ids(&self) -> Vec<u64> {
+        self.slots.iter().map(|slot| slot.machine.node_id).collect()
     }
 
     pub(crate) fn report_violation(&self, violation: String) {
@@ -250,7 +254,7 @@ impl Simulation {
             self.supervise(index);
         }
         self.receiver.step().iter().for_each(|delivery| self.checker.borrow_mut().on_delivery(delivery));
-        self.beacon.step(self.clock.wall_ms(), &self.timeline);
+        self.beacon.advance_time(self.clock.wall_ms(), &self.timeline);
         self.clients.step();
         self.update_machines();
         if let Some(provider) = &self.provider {
@@ -268,7 +272,7 @@ impl Simulation {
     fn supervise(&mut self, index: usize) {
         let (now, restart_delay) = (self.clock.now_ms(), self.restart_rng.in_range(20..=2_500));
         let slot = &mut self.slots[index];
-        let node = slot.machine.node;
+        let node = slot.machine.node_id;
         let report = |violation| self.checker.borrow_mut().report_violation(violation);
         slot.record_disk_faults();
         if slot.machine.has_crashed() {
@@ -331,7 +335,7 @@ impl Simulation {
     }
 
     fn retire(&mut self, node: u64, kind: CrashKind) {
-        let Some(index) = self.slots.iter().position(|slot| slot.machine.node == node) else { return };
+        let Some(index) = self.slots.iter().position(|slot| slot.machine.node_id == node) else { return };
         self.timeline.log(format_args!("node {node} is permanently down ({kind:?})"));
         let mut slot = self.slots.remove(index);
         slot.machine.crash(kind);
@@ -346,7 +350,7 @@ impl Simulation {
 
     fn start_node(&mut self, index: usize) {
         let slot = &mut self.slots[index];
-        self.timeline.log(format_args!("node {} is starting", slot.machine.node));
+        self.timeline.log(format_args!("node {} is starting", slot.machine.node_id));
         self.timeline.increment("node starts");
         // Faults scheduled for the previous process do not carry over, but a full disk stays full.
         (slot.crash_kind, slot.start_at, slot.may_exit) = (CrashKind::Kill, None, slot.is_disk_full);

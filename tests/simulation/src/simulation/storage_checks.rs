@@ -49,12 +49,12 @@ fn check_on_every_node<F: Future<Output = Result<(), String>> + 'static>(
     if !sim.is_passing() {
         return;
     }
-    let pending = Rc::new(Cell::new(0_usize));
+    let pending_count = Rc::new(Cell::new(0_usize));
     for slot in &sim.slots {
-        for shard in (0..sim.plan.shards).map(ShardId) {
-            let (node_id, pending, checker) =
-                (slot.machine.node, Rc::clone(&pending), Rc::clone(&sim.checker));
-            pending.set(pending.get() + 1);
+        for shard in (0..sim.plan.shard_count).map(ShardId) {
+            let (node_id, pending_count, checker) =
+                (slot.machine.node_id, Rc::clone(&pending_count), Rc::clone(&sim.checker));
+            pending_count.set(pending_count.get() + 1);
             let Some(process) = slot.machine.process() else { continue };
             process.spawn_job(|node| {
                 let result = check(node, shard, Rc::clone(&checker));
@@ -62,20 +62,20 @@ fn check_on_every_node<F: Future<Output = Result<(), String>> + 'static>(
                     let violation =
                         result.await.err().map(|text| format!("node {node_id} {text} (shard {shard})"));
                     checker.borrow_mut().report_violations(violation);
-                    pending.set(pending.get() - 1);
+                    pending_count.set(pending_count.get() - 1);
                 }
             });
         }
     }
-    run_until(sim, REPAIR_TIMEOUT_MS, timeout_failure, |_| pending.get() == 0);
+    run_until(sim, REPAIR_TIMEOUT_MS, timeout_failure, |_| pending_count.get() == 0);
 }
 
 /// Compares every event that a replica must retain with the checker's reference copy of the shard. A node
 /// without a replica of the shard reads the events from another node.
 async fn check_journal(node: Arc<Node>, shard: ShardId, checker: SharedChecker) -> Result<(), String> {
-    let last = checker.borrow().reference_shard(shard).state().event_sequence();
+    let last_sequence = checker.borrow().reference_shard(shard).state().event_sequence();
     let mut cursor = checker.borrow().retention_cursor(shard);
-    while cursor < last {
+    while cursor < last_sequence {
         let applied =
             checker.borrow().last_applied(node.config().node, shard).map_or(0, |applied| applied.index);
         match node.read_events(shard, cursor, 10_000).await {
@@ -108,7 +108,7 @@ fn do_disks_match_manifests(sim: &Simulation) -> bool {
         let listed: BTreeSet<_> = manifest.files().map(|file| file.id).collect();
         let directory = format!("archive/{}", shard.0);
         manifest.files().all(|file| file.restored_positions.is_empty())
-            && sim.slots.iter().filter(|slot| checker.membership.is_voter(slot.machine.node, shard)).all(
+            && sim.slots.iter().filter(|slot| checker.membership.is_voter(slot.machine.node_id, shard)).all(
                 |slot| {
                     let paths = slot.machine.disk.files();
                     let paths = paths
@@ -174,6 +174,6 @@ async fn compare_orders(
     if reference.state().event_sequence() != state.event_sequence() {
         return Err(ArchiveUnavailable("the orders have changed meanwhile".to_owned()));
     }
-    let difference = reference.order_history().and_then(|history| history.compare(orders, refunds));
+    let difference = reference.order_history().and_then(|history| history.find_difference(orders, refunds));
     Ok(difference.map(|difference| format!("archive (I14): {difference}")))
 }

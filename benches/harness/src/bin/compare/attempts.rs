@@ -27,16 +27,20 @@ pub(crate) struct Options {
 pub(crate) fn run(options: &Options, binary: &Path) -> Report {
     let setup = LoadSetup::new(&options.common.http, STATUS_REFUSED);
     let cluster = setup.start_cluster_target("flashsale", binary);
-    let limited = options
+    let limited_cluster = options
         .limited
         .then(|| LoadSetup { has_limits: true, ..setup.clone() }.start_cluster_target("with limits", binary));
-    let bare = setup.start_baseline_target(Baseline::Bare, &cluster);
+    let bare_server = setup.start_baseline_target(Baseline::Bare, &cluster);
     let comparison = Comparison::run(
-        [Some(cluster), limited, setup.start_other_build_target(&options.common), bare],
+        [Some(cluster), limited_cluster, setup.start_other_build_target(&options.common), bare_server],
         &options.common,
     );
-    let bare = Baseline::Bare.name();
-    let row =
-        comparison.ratio_row("Refusal: CPU time of all nodes ÷ bare axum", Metric::Cpu, bare, "at most 1.2");
-    comparison.report("attempts", &[bare], [row])
+    let bare_name = Baseline::Bare.name();
+    let row = comparison.ratio_row(
+        "Refusal: CPU time of all nodes ÷ bare axum",
+        Metric::Cpu,
+        bare_name,
+        "at most 1.2",
+    );
+    comparison.report("attempts", &[bare_name], [row])
 }

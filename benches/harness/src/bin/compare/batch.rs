@@ -19,9 +19,9 @@ use crate::setup::{CommonOptions, LoadSetup};
 
 /// The default batch size. A merchant's backend sends batches of this size if it gets 100,000 reservation
 /// requests per second and collects them for 2 ms.
-pub(crate) const DEFAULT_SIZE: u16 = 200;
+pub(crate) const DEFAULT_BATCH_SIZE: u16 = 200;
 /// The default number of clients that send batches: four for each node.
-pub(crate) const DEFAULT_CONNECTIONS: u16 = 12;
+pub(crate) const DEFAULT_BATCH_CONNECTIONS: u16 = 12;
 const NON_BATCH_TARGET_NAME: &str = "single";
 
 #[derive(Args)]
@@ -33,10 +33,10 @@ pub(crate) struct Options {
     #[command(flatten)]
     pub(crate) common: CommonOptions,
     /// Number of reservation requests in a batch.
-    #[arg(long, default_value_t = DEFAULT_SIZE, value_parser = value_parser!(u16).range(1..=1_000))]
+    #[arg(long, default_value_t = DEFAULT_BATCH_SIZE, value_parser = value_parser!(u16).range(1..=1_000))]
     batch_size: u16,
     /// Number of clients that send batches. `--connections` applies to the non-batch endpoint.
-    #[arg(long, default_value_t = DEFAULT_CONNECTIONS, value_parser = value_parser!(u16).range(1..))]
+    #[arg(long, default_value_t = DEFAULT_BATCH_CONNECTIONS, value_parser = value_parser!(u16).range(1..))]
     batch_connections: u16,
 }
 

@@ -42,12 +42,12 @@ suspicious = "off"
 /// storage node. A node's id is its number plus 1.
 #[derive(Clone, Copy)]
 pub(crate) struct Topology {
-    pub(crate) storage_nodes: u16,
-    pub(crate) gateways: u16,
-    pub(crate) shards: u16,
+    pub(crate) storage_node_count: u16,
+    pub(crate) gateway_count: u16,
+    pub(crate) shard_count: u16,
     /// The number of availability zones. Nodes are assigned to them round-robin.
-    pub(crate) zones: Option<u16>,
-    pub(crate) threads: u16,
+    pub(crate) zone_count: Option<u16>,
+    pub(crate) threads_per_node: u16,
     /// The Raft heartbeat interval. Election timeouts are set to 3 to 6 heartbeats, the server's default
     /// ratio.
     pub(crate) heartbeat_ms: u64,
@@ -56,11 +56,11 @@ pub(crate) struct Topology {
 impl Default for Topology {
     fn default() -> Topology {
         Topology {
-            storage_nodes: DEFAULT_NODE_COUNT,
-            gateways: 0,
-            shards: DEFAULT_NODE_COUNT,
-            zones: None,
-            threads: 1,
+            storage_node_count: DEFAULT_NODE_COUNT,
+            gateway_count: 0,
+            shard_count: DEFAULT_NODE_COUNT,
+            zone_count: None,
+            threads_per_node: 1,
             heartbeat_ms: 100,
         }
     }
@@ -69,11 +69,11 @@ impl Default for Topology {
 impl Topology {
     /// Returns the numbers of the cluster's initial nodes. The range's `end` is the number of the spare node.
     pub(crate) fn initial_nodes(&self) -> Range<u16> {
-        0..self.storage_nodes + self.gateways
+        0..self.storage_node_count + self.gateway_count
     }
 
     pub(crate) fn zone(&self, node: u16) -> Option<u16> {
-        self.zones.map(|zones| node % zones)
+        self.zone_count.map(|zones| node % zones)
     }
 }
 
@@ -85,7 +85,7 @@ pub(crate) struct Cluster {
     dir: PathBuf,
     /// The HTTP ports start here, and the peer ports follow them.
     first_port: u16,
-    nodes: Vec<(u16, Child)>,
+    running_nodes: Vec<(u16, Child)>,
 }
 
 impl Cluster {
@@ -113,15 +113,15 @@ impl Cluster {
         let [admin_token, port] =
             ["admin.token", "port"].map(|name| fs::read_to_string(dir.join(name)).unwrap());
         let (binary, first_port) = (binary.to_owned(), port.parse().unwrap());
-        Cluster { binary, admin_token, topology, dir, first_port, nodes: Vec::new() }
+        Cluster { binary, admin_token, topology, dir, first_port, running_nodes: Vec::new() }
     }
 
     /// Returns the text of a configuration file that lists `nodes`. It writes `zone` and `role` only where
     /// needed, so that the old release 0.1.0 can run the default topology.
     fn render_config(&self, nodes: Range<u16>) -> String {
-        let Topology { storage_nodes, shards, threads, heartbeat_ms, .. } = self.topology;
+        let Topology { storage_node_count, shard_count, threads_per_node, heartbeat_ms, .. } = self.topology;
         let mut config = format!(
-            "{BASE_CONFIG}threads = {threads}\n\n[cluster]\nname = \"benchmark\"\nshards = {shards}\n\
+            "{BASE_CONFIG}threads = {threads_per_node}\n\n[cluster]\nname = \"benchmark\"\nshards = {shard_count}\n\
              heartbeat = \"{heartbeat_ms}ms\"\nelection_timeout_min = \"{}ms\"\nelection_timeout_max = \"{}ms\"\n",
             3 * heartbeat_ms,
             6 * heartbeat_ms
@@ -133,7 +133,7 @@ impl Cluster {
             if let Some(zone) = self.topology.zone(node) {
                 writeln!(config, "zone = \"zone-{zone}\"").unwrap();
             }
-            if (storage_nodes..self.topology.initial_nodes().end).contains(&node) {
+            if (storage_node_count..self.topology.initial_nodes().end).contains(&node) {
                 config += "role = \"gateway\"\n";
             }
         }
@@ -164,7 +164,7 @@ impl Cluster {
             command.env(format!("FLASHSALE__NODE__{}__PEER__ADVERTISE", peer + 1), address.to_string());
         }
         let child = command.stderr(fs::File::create(self.log_path(node)).unwrap()).spawn();
-        self.nodes.push((
+        self.running_nodes.push((
             node,
             child.unwrap_or_else(|error| panic!("cannot run {}: {error}", self.binary.display())),
         ));
@@ -172,7 +172,8 @@ impl Cluster {
 
     /// Panics with a node's log if that node has exited.
     pub(crate) fn assert_running(&mut self) {
-        let exit = self.nodes.iter_mut().find_map(|(node, child)| Some((*node, child.try_wait().unwrap()?)));
+        let exit =
+            self.running_nodes.iter_mut().find_map(|(node, child)| Some((*node, child.try_wait().unwrap()?)));
         if let Some((node, status)) = exit {
             panic!(
                 "node {} exited with {status}:\n{}",
@@ -184,7 +185,7 @@ impl Cluster {
 
     /// Returns the process ids of the running nodes, in the order in which they were started.
     pub(crate) fn pids(&self) -> Vec<i32> {
-        self.nodes.iter().map(|(_, child)| child.id().cast_signed()).collect()
+        self.running_nodes.iter().map(|(_, child)| child.id().cast_signed()).collect()
     }
 
     /// Returns the total CPU time of the running nodes, including that of threads that have exited.
@@ -196,7 +197,7 @@ impl Cluster {
 
     /// Kills one node, and waits until it has exited.
     pub(crate) fn kill(&mut self, node: u16) {
-        for (_, mut child) in self.nodes.extract_if(.., |(running, _)| *running == node) {
+        for (_, mut child) in self.running_nodes.extract_if(.., |(running, _)| *running == node) {
             child.kill().unwrap();
             child.wait().unwrap();
         }
@@ -204,13 +205,13 @@ impl Cluster {
 
     /// Signals all nodes at once, and waits until they have exited.
     pub(crate) fn stop(&mut self, signal: Signal) {
-        for (_, child) in &mut self.nodes {
+        for (_, child) in &mut self.running_nodes {
             // If the process has been reaped, its id may belong to another process by now.
             if child.try_wait().unwrap().is_none() {
                 kill_process(Pid::from_child(child), signal).unwrap();
             }
         }
-        for (_, mut child) in self.nodes.drain(..) {
+        for (_, mut child) in self.running_nodes.drain(..) {
             let status = child.wait().unwrap();
             assert!(signal == Signal::KILL || status.success(), "a node stopped with {status}");
         }
@@ -226,7 +227,7 @@ impl Drop for Cluster {
         if std::thread::panicking() {
             // Print the end of each log, because the logs may be in a temporary directory that is deleted
             // next.
-            for &(node, _) in &self.nodes {
+            for &(node, _) in &self.running_nodes {
                 let log = fs::read_to_string(self.log_path(node)).unwrap_or_default();
                 let last_lines = log.lines().skip(log.lines().count().saturating_sub(10));
                 last_lines.for_each(|line| eprintln!("node {}: {line}", node + 1));

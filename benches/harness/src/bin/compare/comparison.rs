@@ -29,13 +29,13 @@ impl Comparison {
         options: &CommonOptions,
     ) -> Comparison {
         let mut targets: Vec<ServerUnderTest> = targets.into_iter().flatten().collect();
-        let (fdatasync_micros, rounds) = (measure_fdatasync_micros(), options.http.run.rounds());
-        for _ in 0..rounds {
+        let (fdatasync_micros, round_count) = (measure_fdatasync_micros(), options.http.run.round_count());
+        for _ in 0..round_count {
             targets.iter_mut().for_each(ServerUnderTest::measure_round);
             // Alternate the order, so that a drift in the machine's speed favors no target.
             targets.reverse();
         }
-        if rounds % 2 == 1 {
+        if round_count % 2 == 1 {
             targets.reverse();
         }
         if let Some(duration) = options.analysis.profile_duration() {
@@ -57,7 +57,7 @@ impl Comparison {
         goal: &'static str,
     ) -> Option<RatioRow> {
         let (subject, baseline) = (&self.targets[0], self.find_target(baseline)?);
-        let value = |round: &RoundResult| match metric {
+        let metric_value = |round: &RoundResult| match metric {
             Metric::Cpu => round.total_cpu_us(),
             Metric::Rate => round.attempts_per_second,
         };
@@ -68,7 +68,7 @@ impl Comparison {
                 Metric::Rate => format!("{rate}/s"),
             }
         });
-        let ratio = subject.ratio_to(baseline, value);
+        let ratio = subject.ratio_to(baseline, metric_value);
         Some(RatioRow {
             measurement: measurement.to_owned(),
             figures: figures.join(" ÷ "),
@@ -85,7 +85,7 @@ impl Comparison {
         baselines: &[&str],
         rows: impl IntoIterator<Item = Option<RatioRow>>,
     ) -> Report {
-        let missing: Vec<&str> =
+        let missing_baselines: Vec<&str> =
             baselines.iter().copied().filter(|name| self.find_target(name).is_none()).collect();
         let baselines: Vec<&ServerUnderTest> =
             baselines.iter().chain(&["against"]).filter_map(|name| self.find_target(name)).collect();
@@ -93,18 +93,21 @@ impl Comparison {
         let mut lines = vec![format!("== {title}")];
         lines.extend(format_table(&self.targets, &baselines));
         lines.extend(
-            missing.iter().map(|name| format!("{name:<12} skipped: not installed or failed to start")),
+            missing_baselines
+                .iter()
+                .map(|name| format!("{name:<12} skipped: not installed or failed to start")),
         );
         lines.extend(baselines.iter().map(|baseline| format_ratio_range(&self.targets[0], baseline)));
         lines.extend(self.targets.iter().map(format_cpu_breakdown));
         lines.push(format!("fdatasync of 4 KiB: {:.0} µs", self.fdatasync_micros));
-        let json = json!({ title: results, "missing": missing, "fdatasync_us": self.fdatasync_micros });
+        let json =
+            json!({ title: results, "missing": missing_baselines, "fdatasync_us": self.fdatasync_micros });
         Report { text: lines.join("\n"), json, rows: rows.into_iter().flatten().collect() }
     }
 }
 
 fn format_table(targets: &[ServerUnderTest], baselines: &[&ServerUnderTest]) -> Vec<String> {
-    let ratios = |ratio: &dyn Fn(&ServerUnderTest) -> f64| {
+    let format_ratio_columns = |ratio: &dyn Fn(&ServerUnderTest) -> f64| {
         baselines
             .iter()
             .map(|baseline| format!(" {:>w$.2}", ratio(baseline), w = ratio_header(baseline).chars().count()))
@@ -122,9 +125,9 @@ fn format_table(targets: &[ServerUnderTest], baselines: &[&ServerUnderTest]) -> 
         lines.push(format!(
             "{:<12} {rate:>10.0}{} {:>18} {cpu:>9.2}{} {:>18} {:>8.0} {:>8.0}",
             target.name,
-            ratios(&|baseline| target.ratio_to(baseline, |round| round.attempts_per_second)[1]),
+            format_ratio_columns(&|baseline| target.ratio_to(baseline, |round| round.attempts_per_second)[1]),
             format!("{min_rate:.0} to {max_rate:.0}"),
-            ratios(&|baseline| target.ratio_to(baseline, RoundResult::total_cpu_us)[1]),
+            format_ratio_columns(&|baseline| target.ratio_to(baseline, RoundResult::total_cpu_us)[1]),
             format!("{min_cpu:.2} to {max_cpu:.2}"),
             target.median(|round| round.p50_us),
             target.median(|round| round.p99_us),

@@ -24,8 +24,8 @@ pub(crate) struct Options {
 }
 
 pub(crate) fn run(options: &Options, binary: &Path) -> Report {
-    let plain = LoadSetup::new(&options.common.http, STATUS_REFUSED);
-    let with_jwts = plain.clone().with_jwts();
+    let buyer_id_setup = LoadSetup::new(&options.common.http, STATUS_REFUSED);
+    let jwt_setup = buyer_id_setup.clone().with_jwts();
     // Make each client keep one buyer id. Set this only after a cluster has started and sold out, because
     // selling out needs a new buyer for each unit.
     let repeat_buyers = |mut target: ServerUnderTest| {
@@ -33,9 +33,9 @@ pub(crate) fn run(options: &Options, binary: &Path) -> Report {
         target
     };
     let targets = [
-        Some(with_jwts.start_cluster_target("JWT", binary)),
-        with_jwts.start_other_build_target(&options.common),
-        Some(plain.start_cluster_target(BUYER_ID_TARGET_NAME, binary)),
+        Some(jwt_setup.start_cluster_target("JWT", binary)),
+        jwt_setup.start_other_build_target(&options.common),
+        Some(buyer_id_setup.start_cluster_target(BUYER_ID_TARGET_NAME, binary)),
     ];
     let comparison = Comparison::run(targets.map(|target| target.map(repeat_buyers)), &options.common);
     let measurement = "Refusal with a JWT seen before: CPU time ÷ one with `Buyer-Id`";

@@ -5,8 +5,8 @@ use std::rc::Rc;
 
 use clap::Args;
 use harness::{
-    AUDIENCE, AnalysisOptions, Credentials, HttpOptions, ISSUER, STATUS_GRANTED, ServerProcess, TokenIssuer,
-    Workload, sample_response,
+    AnalysisOptions, Credentials, HttpOptions, JWT_AUDIENCE, JWT_ISSUER, RunningServer, STATUS_GRANTED,
+    TokenIssuer, Workload, sample_response,
 };
 
 use crate::baselines::{Baseline, GuardOptions};
@@ -42,7 +42,7 @@ impl LoadSetup {
     pub(crate) fn new(options: &HttpOptions, expected_status: u16) -> LoadSetup {
         let load = Load {
             workload: Workload::default(),
-            connections: options.connections,
+            connection_count: options.connections,
             expected_status,
             round_duration: options.run.round_duration(),
         };
@@ -56,34 +56,34 @@ impl LoadSetup {
 
     /// Makes the load send batches of `size` reservation requests over `connections` connections.
     pub(crate) fn with_batches(mut self, size: usize, connections: usize) -> LoadSetup {
-        (self.load.workload.batch_size, self.load.connections) = (Some(size), connections);
+        (self.load.workload.batch_size, self.load.connection_count) = (Some(size), connections);
         self
     }
 
-    fn key_file(&self) -> Option<&str> {
+    fn jwt_key_file(&self) -> Option<&str> {
         match &self.load.workload.credentials {
-            Credentials::Jwt(issuer) => Some(issuer.key_file()),
+            Credentials::Jwt(issuer) => Some(issuer.key_set_path()),
             _ => None,
         }
     }
 
     /// Starts a cluster with additional `settings`. If the load expects its reservations to succeed, adds
     /// enough stock to the product that it reserves (`sample`).
-    pub(crate) fn start_cluster(&self, binary: &Path, settings: &[(&str, &str)]) -> ServerProcess {
+    pub(crate) fn start_cluster(&self, binary: &Path, settings: &[(&str, &str)]) -> RunningServer {
         let mut settings = settings.to_vec();
         if self.has_limits {
             settings.extend(GENEROUS_LIMITS);
         }
-        if let Some(key_file) = self.key_file() {
+        if let Some(key_file) = self.jwt_key_file() {
             settings.extend([
                 ("FLASHSALE__AUTH__BUYERS", "jwt"),
                 ("FLASHSALE__AUTH__JWT__KEYS", key_file),
-                ("FLASHSALE__AUTH__JWT__ISSUERS", ISSUER),
-                ("FLASHSALE__AUTH__JWT__AUDIENCES", AUDIENCE),
+                ("FLASHSALE__AUTH__JWT__ISSUERS", JWT_ISSUER),
+                ("FLASHSALE__AUTH__JWT__AUDIENCES", JWT_AUDIENCE),
             ]);
         }
         let flags: &[&str] = if self.load.workload.uses_tls { &["--tls"] } else { &[] };
-        let server = ServerProcess::start_cluster_with_flags(binary, flags, &settings);
+        let server = RunningServer::start_cluster_with_flags(binary, flags, &settings);
         if self.load.expected_status == STATUS_GRANTED {
             server.add_sample_stock(binary);
         }
@@ -92,7 +92,7 @@ impl LoadSetup {
 
     /// Warms up a running cluster and returns it, ready to be measured. Batch requests use the cluster's
     /// service token.
-    pub(crate) fn warm_up_target(&self, name: &'static str, cluster: Rc<ServerProcess>) -> ServerUnderTest {
+    pub(crate) fn warm_up_target(&self, name: &'static str, cluster: Rc<RunningServer>) -> ServerUnderTest {
         let mut load = self.load.clone();
         if load.workload.batch_size.is_some() {
             load.workload.credentials = Credentials::Service(cluster.token("service"));
@@ -120,7 +120,7 @@ impl LoadSetup {
         let response_bytes = sample_response(cluster.server.addresses[0], &workload).len();
         let guard = GuardOptions {
             tls_dir: workload.uses_tls.then(|| cluster.server.data_dir().join("tls")),
-            key_file: self.key_file().map(Into::into),
+            key_file: self.jwt_key_file().map(Into::into),
             limits: self.has_limits,
         };
         let server = baseline.start(response_bytes, &guard)?;

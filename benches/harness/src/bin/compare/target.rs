@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use harness::{
-    CpuProfile, HttpClients, ServerProcess, Workload, cpu_time, min_median_max, ratio_min_median_max,
+    CpuProfile, HttpClients, RunningServer, Workload, cpu_time, min_median_max, ratio_min_median_max,
     sample_response,
 };
 use serde_json::{Value, json};
@@ -18,7 +18,7 @@ const SETTLE_RUN_DURATION: Duration = Duration::from_millis(100);
 #[derive(Clone)]
 pub(crate) struct Load {
     pub(crate) workload: Workload,
-    pub(crate) connections: usize,
+    pub(crate) connection_count: usize,
     /// The HTTP status that every reservation request must get.
     pub(crate) expected_status: u16,
     pub(crate) round_duration: Duration,
@@ -27,7 +27,7 @@ pub(crate) struct Load {
 /// A server under one load, and its measurements.
 pub(crate) struct ServerUnderTest {
     pub(crate) name: &'static str,
-    pub(crate) server: Rc<ServerProcess>,
+    pub(crate) server: Rc<RunningServer>,
     pub(crate) load: Load,
     rounds: Vec<RoundResult>,
     pub(crate) profile: Option<CpuProfile>,
@@ -54,7 +54,7 @@ impl RoundResult {
 impl ServerUnderTest {
     /// Applies unmeasured load for the length of a round, and then until every request gets the expected
     /// status. If the load expects refusals, this step sells out the product that the clients reserve.
-    pub(crate) fn warm_up(name: &'static str, server: Rc<ServerProcess>, load: Load) -> ServerUnderTest {
+    pub(crate) fn warm_up(name: &'static str, server: Rc<RunningServer>, load: Load) -> ServerUnderTest {
         let target = ServerUnderTest { name, server, load, rounds: Vec::new(), profile: None };
         let Load { workload, expected_status, round_duration, .. } = &target.load;
         let mut clients = target.connect_clients();
@@ -73,7 +73,7 @@ impl ServerUnderTest {
     }
 
     fn connect_clients(&self) -> HttpClients {
-        HttpClients::with_workload(&self.server.addresses, self.load.connections, &self.load.workload)
+        HttpClients::with_workload(&self.server.addresses, self.load.connection_count, &self.load.workload)
     }
 
     /// Runs and records one round.
@@ -92,7 +92,7 @@ impl ServerUnderTest {
         );
         drop(clients);
         self.server.wait_until_idle();
-        let requests = result.expected_count as f64;
+        let request_count = result.expected_count as f64;
         let (mut process_cpu_us, mut thread_group_cpu_us) = (Vec::new(), BTreeMap::new());
         for (before, after) in before.iter().zip(after) {
             let mut process_micros = 0.0;
@@ -100,7 +100,7 @@ impl ServerUnderTest {
                 // When a thread exits, its CPU time is counted under the catch-all group "rest". A group's
                 // time can therefore decrease, so subtract as floats.
                 let before = before.get(group).copied().unwrap_or(0);
-                let micros = (nanos as f64 - before as f64) / 1e3 / requests;
+                let micros = (nanos as f64 - before as f64) / 1e3 / request_count;
                 process_micros += micros;
                 *thread_group_cpu_us.entry(group).or_insert(0.0) += micros;
             }
@@ -108,7 +108,7 @@ impl ServerUnderTest {
         }
         let latency = |quantile| result.latency_us.value_at_quantile(quantile) as f64;
         self.rounds.push(RoundResult {
-            attempts_per_second: result.rate(),
+            attempts_per_second: result.expected_per_second(),
             p50_us: latency(0.5),
             p99_us: latency(0.99),
             client_cpu_us: result.micros_per_request(result.client_cpu_nanos),

@@ -37,7 +37,7 @@ pub(crate) fn run(options: &Options, binary: &Path) {
         setup
     };
     let batched = |setup: &LoadSetup| {
-        setup.clone().with_batches(batch::DEFAULT_SIZE.into(), batch::DEFAULT_CONNECTIONS.into())
+        setup.clone().with_batches(batch::DEFAULT_BATCH_SIZE.into(), batch::DEFAULT_BATCH_CONNECTIONS.into())
     };
     let train_baseline = |setup: &LoadSetup, baseline: Baseline, cluster: &ServerUnderTest| {
         if !options.no_baselines && setup.start_baseline_target(baseline, cluster).is_none() {
@@ -49,19 +49,19 @@ pub(crate) fn run(options: &Options, binary: &Path) {
     };
 
     eprintln!("training: refusals");
-    let refusals = with_duration(LoadSetup::new(&defaults, STATUS_REFUSED), 4);
-    let cluster = refusals.start_cluster_target("refusals", binary);
-    train_baseline(&refusals, Baseline::Bare, &cluster);
-    with_duration(batched(&refusals), 2).warm_up_target("batched refusals", cluster.server);
+    let refusal_setup = with_duration(LoadSetup::new(&defaults, STATUS_REFUSED), 4);
+    let cluster = refusal_setup.start_cluster_target("refusals", binary);
+    train_baseline(&refusal_setup, Baseline::Bare, &cluster);
+    with_duration(batched(&refusal_setup), 2).warm_up_target("batched refusals", cluster.server);
 
     eprintln!("training: holds and a restart");
-    let holds = with_duration(LoadSetup::new(&defaults, STATUS_GRANTED), 4);
-    let mut server = Rc::new(holds.start_cluster(binary, &[LOW_SNAPSHOT_THRESHOLD]));
-    for setup in [holds.clone(), with_duration(batched(&holds), 2)] {
+    let reservation_setup = with_duration(LoadSetup::new(&defaults, STATUS_GRANTED), 4);
+    let mut server = Rc::new(reservation_setup.start_cluster(binary, &[LOW_SNAPSHOT_THRESHOLD]));
+    for setup in [reservation_setup.clone(), with_duration(batched(&reservation_setup), 2)] {
         train_baseline(&setup, Baseline::Redis, &setup.warm_up_target("holds", Rc::clone(&server)));
     }
     Rc::get_mut(&mut server).unwrap().restart();
-    with_duration(holds, 1).warm_up_target("holds after a restart", server);
+    with_duration(reservation_setup, 1).warm_up_target("holds after a restart", server);
 
     eprintln!("training: TLS, JWTs, limits and new connections");
     for case in [ProductionCase::All, ProductionCase::Holds] {
@@ -73,7 +73,7 @@ pub(crate) fn run(options: &Options, binary: &Path) {
     }
 
     eprintln!("training: JWTs that were seen before");
-    let mut setup = with_duration(refusals.with_jwts(), 1);
+    let mut setup = with_duration(refusal_setup.with_jwts(), 1);
     let cluster = setup.start_cluster_target("first-seen JWTs", binary);
     setup.load.workload.repeats_buyer = true;
     setup.warm_up_target("known JWTs", cluster.server);

@@ -48,10 +48,10 @@ impl ModelShard {
         };
         self.products[&order.product].is_archived
             && !self.reservations.contains_key(&order.reservation)
-            && order.capture() != CaptureStatus::Pending
+            && order.capture_status() != CaptureStatus::Pending
             && self.pending_syncs().iter().all(|&(order, _)| order != id)
             && order.newest_open_dispute().is_none()
-            && !self.has_returned_refund(id)
+            && !self.is_restocked_without_full_refund(id)
             && self.refunds.values().filter(|refund| refund.order == id).all(is_finished)
     }
 
@@ -62,7 +62,7 @@ impl ModelShard {
         format!("{orders:?} {refunds:?}")
     }
 
-    pub(crate) fn group_members(&self, product: &ProductId) -> impl Iterator<Item = &ProductId> {
+    pub(crate) fn products_in_same_group(&self, product: &ProductId) -> impl Iterator<Item = &ProductId> {
         self.products.keys().filter(move |member| member.group() == product.group())
     }
 
@@ -78,7 +78,7 @@ impl ModelShard {
         for (position, &id) in (0..).zip(&command.orders) {
             let view = self.order_view(id);
             let counts_in_group = self
-                .group_members(&view.product)
+                .products_in_same_group(&view.product)
                 .map(|member| &self.products[member])
                 .any(|member| !member.is_archived || member.terms.max_per_buyer_in_group.is_some());
             let order = self.orders.remove(&id).expect("existence was checked earlier");

@@ -9,7 +9,7 @@ use engine::{
     UnixMillis,
 };
 
-use super::idempotency::{canonical_request, reservation_of};
+use super::idempotency::{canonical_request, reservation_id_of};
 use super::model_shard::ModelShard;
 use super::products::hold_ms_max;
 use super::records::{DAY_MS, PaymentAttempt};
@@ -29,7 +29,7 @@ pub(crate) struct Request {
 
 impl ModelShard {
     /// Applies a request. Returns its outcome and, unless it is refused, the client's response.
-    pub(crate) fn send(&mut self, request: &Request) -> (Outcome, Option<ShardResponse>) {
+    pub(crate) fn apply_request(&mut self, request: &Request) -> (Outcome, Option<ShardResponse>) {
         self.advance_time(request.now);
         let is_init = matches!(request.command, Command::InitShard(_));
         if !(required_state_machine_version(&request.command)..=self.active_state_machine_version())
@@ -39,13 +39,13 @@ impl ModelShard {
             return (Outcome::Refused(Refusal::NotReady), None);
         }
         let mut refusals = Refusals::default();
-        if let Some(record) = request.key.as_ref().and_then(|scope| self.lookup_key(scope)) {
+        if let Some(record) = request.key.as_ref().and_then(|scope| self.find_idempotency_record(scope)) {
             if record.request == canonical_request(&request.command) {
                 let (done, response) = (record.success.clone(), record.response.clone());
                 if record.expires_at().0 == self.now.0 + 1 {
                     self.edge_cases.push("response replayed in its last millisecond".into());
                 }
-                let reservation = reservation_of(&done).map(|id| &self.reservations[&id]);
+                let reservation = reservation_id_of(&done).map(|id| &self.reservations[&id]);
                 if reservation.is_some_and(|record| record.is_edited)
                     && matches!(done, CommandSuccess::Reserved(_))
                 {
@@ -83,33 +83,35 @@ impl ModelShard {
     fn collect_refusals(&self, command: &Command, has_key: bool, refusals: &mut Refusals) {
         match command {
             Command::InitShard(_) => {}
-            Command::UpgradeStateMachine(rules) => {
+            Command::UpgradeStateMachine(upgrade) => {
                 refusals.add_if(
-                    !(self.active_state_machine_version()..=2).contains(&rules.version),
+                    !(self.active_state_machine_version()..=2).contains(&upgrade.version),
                     Refusal::Invalid(engine::InvalidField::StateMachineVersion),
                 );
             }
-            Command::PutProduct(put) => self.check_put(put, refusals),
+            Command::PutProduct(put) => self.check_put_product(put, refusals),
             Command::PauseProduct(id) | Command::ResumeProduct(id) => {
                 self.check_status_change(id, false, refusals)
             }
             Command::ArchiveProduct(id) => self.check_status_change(id, true, refusals),
             Command::AdjustStock(adjust) => self.check_adjustment(&to_change_stock(adjust), refusals),
             Command::ChangeStock(change) => self.check_adjustment(change, refusals),
-            Command::SaveProduct(save) => self.check_save(save, refusals),
+            Command::SaveProduct(save) => self.check_save_product(save, refusals),
             Command::ChangeStatus(status) => {
                 self.check_revision(&status.product, Some(status.if_revision), refusals);
                 self.check_status_change(&status.product, status.change == StatusChange::Archive, refusals);
             }
-            Command::ChangeGroup(group) => self.check_group(group, refusals),
-            Command::Reserve(reserve) => self.check_attempt(reserve, None, has_key, refusals),
+            Command::ChangeGroup(group) => self.check_change_group(group, refusals),
+            Command::Reserve(reserve) => self.check_reservation_request(reserve, None, has_key, refusals),
             Command::Purchase(purchase) => {
-                self.check_attempt(&purchase.reserve, Some(&purchase.params), has_key, refusals)
+                self.check_reservation_request(&purchase.reserve, Some(&purchase.params), has_key, refusals)
             }
             Command::Cancel(cancel) => self.check_cancel(cancel, refusals),
             Command::Checkout(checkout) => self.check_checkout(checkout, has_key, refusals),
             Command::Confirm(confirm) => self.check_confirm(confirm, refusals),
-            Command::AbandonCheckout(release) => self.check_abandon_checkout(release, refusals),
+            Command::AbandonCheckout(abandon_checkout) => {
+                self.check_abandon_checkout(abandon_checkout, refusals)
+            }
             Command::Refund(refund) => self.check_refund(refund, has_key, refusals),
             Command::Pay(pay) => self.check_pay(pay, has_key, refusals),
             Command::EditReservation(edit) => self.check_edit(edit, has_key, refusals),
@@ -118,14 +120,14 @@ impl ModelShard {
             Command::SyncOrder(order) => self.check_sync_request(Some(*order), refusals),
             Command::PaymentChanged(event) => self.check_sync_request(self.order_of_event(event), refusals),
             Command::AdvanceProviderCursor(..) => {}
-            Command::SetCasRegister(register) => {
-                let revision = self.node_register.version;
-                refusals.add_if(register.version != revision + 1, Refusal::RevisionMismatch { revision });
+            Command::SetCasRegister(cas_value) => {
+                let revision = self.cas_value.version;
+                refusals.add_if(cas_value.version != revision + 1, Refusal::RevisionMismatch { revision });
             }
             Command::ReportTask(
                 report @ PaymentTaskReport { result: ProviderResult::Synced(payment), .. },
-            ) => self.check_sync(report, payment, refusals),
-            Command::ReportTask(report) => match refund_of(&report.result) {
+            ) => self.check_sync_report(report, payment, refusals),
+            Command::ReportTask(report) => match refund_id_of(&report.result) {
                 Some(refund) => self.check_refund_report(report, refund, refusals),
                 None => self.check_report(report, refusals),
             },
@@ -144,7 +146,7 @@ impl ModelShard {
     fn execute(&mut self, command: &Command) -> CommandSuccess {
         match command {
             Command::InitShard(_) => self.is_initialized = true,
-            Command::UpgradeStateMachine(rules) => self.upgrade_state_machine(rules.version),
+            Command::UpgradeStateMachine(upgrade) => self.upgrade_state_machine(upgrade.version),
             Command::PutProduct(put) => return self.put_product(put, None, None),
             Command::PauseProduct(id) => return self.change_status(id, |product| product.is_paused = true),
             Command::ResumeProduct(id) => return self.change_status(id, |product| product.is_paused = false),
@@ -169,7 +171,9 @@ impl ModelShard {
             Command::Cancel(cancel) => return self.cancel(cancel.reservation),
             Command::Checkout(checkout) => return self.checkout(checkout.reservation),
             Command::Confirm(confirm) => return self.confirm(confirm),
-            Command::AbandonCheckout(release) => return self.abandon_checkout(release.reservation),
+            Command::AbandonCheckout(abandon_checkout) => {
+                return self.abandon_checkout(abandon_checkout.reservation);
+            }
             Command::Refund(refund) => return self.create_refund(refund),
             Command::Pay(pay) => return self.start_payment(pay.reservation, PaymentAttempt::new(pay.order)),
             Command::EditReservation(edit) => return self.edit_reservation(edit),
@@ -180,7 +184,7 @@ impl ModelShard {
                 return CommandSuccess::SyncRequested(Box::new(self.order_view(*order)));
             }
             Command::PaymentChanged(event) => self.apply_payment_changed(event),
-            Command::SetCasRegister(register) => self.node_register.clone_from(register),
+            Command::SetCasRegister(cas_value) => self.cas_value.clone_from(cas_value),
             Command::AdvanceProviderCursor(account, time) => {
                 let cursor = self.provider_cursors.entry(account.clone()).or_default();
                 *cursor = (*cursor).max(*time);
@@ -188,7 +192,7 @@ impl ModelShard {
             Command::ReportTask(
                 report @ PaymentTaskReport { result: ProviderResult::Synced(payment), .. },
             ) => self.apply_sync_report(report, payment),
-            Command::ReportTask(report) => match refund_of(&report.result) {
+            Command::ReportTask(report) => match refund_id_of(&report.result) {
                 Some(refund) => self.apply_refund_report(report, refund),
                 None => self.apply_task_report(report),
             },
@@ -216,7 +220,7 @@ impl ModelShard {
     fn with_edited_view(&self, done: CommandSuccess) -> CommandSuccess {
         let is_live_and_edited =
             |id: &ReservationId| self.reservations[id].is_edited && self.reservations[id].status.is_live();
-        let id = reservation_of(&done).filter(is_live_and_edited);
+        let id = reservation_id_of(&done).filter(is_live_and_edited);
         id.map_or(done, |id| CommandSuccess::Reservation(Box::new(self.reservation_view(id))))
     }
 
@@ -237,7 +241,7 @@ impl ModelShard {
                 ShardResponse::Refund(Box::new(self.refund_view(*id)))
             }
             _ => {
-                let id = reservation_of(done).expect("the remaining results refer to a reservation");
+                let id = reservation_id_of(done).expect("the remaining results refer to a reservation");
                 let view = self.reservation_view(id);
                 let payment = view.payment.map(|payment| match done {
                     CommandSuccess::Cancelled(_) => {
@@ -307,7 +311,7 @@ fn to_change_stock(adjust: &AdjustStock) -> ChangeStock {
 }
 
 /// Returns the refund that a provider result refers to, if any.
-pub(crate) fn refund_of(result: &ProviderResult) -> Option<RefundId> {
+pub(crate) fn refund_id_of(result: &ProviderResult) -> Option<RefundId> {
     match result {
         ProviderResult::RefundCreated(refund, _)
         | ProviderResult::RefundSucceeded(refund)

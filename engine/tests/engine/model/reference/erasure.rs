@@ -24,11 +24,11 @@ impl ModelShard {
 
     pub(crate) fn erase_buyer(&mut self, buyer: &BuyerId) {
         self.erase_entries(buyer);
-        let mut labels = Vec::new();
+        let mut edge_case_labels = Vec::new();
         let mut redact = |record_kind: &str, owner: &mut BuyerId, metadata: &mut Metadata| {
             if owner == buyer {
                 (*owner, *metadata) = (BuyerId::erased(), Metadata::default());
-                labels.push(format!("erasure changes {record_kind}"));
+                edge_case_labels.push(format!("erasure changes {record_kind}"));
             }
         };
         for hold in self.reservations.values_mut() {
@@ -60,7 +60,7 @@ impl ModelShard {
                 _ => {}
             }
         }
-        self.edge_cases.extend(labels);
+        self.edge_cases.extend(edge_case_labels);
         self.archive.generation += 1;
     }
 
@@ -90,7 +90,7 @@ impl ModelShard {
         let mut orders = self.orders.values().filter(|order| order.buyer == *buyer);
         let mut refunds = self.refunds.values().filter(|refund| self.orders[&refund.order].buyer == *buyer);
         holds.flat_map(|hold| &hold.attempts).any(is_open)
-            || orders.any(|order| order.capture() == CaptureStatus::Pending)
+            || orders.any(|order| order.capture_status() == CaptureStatus::Pending)
             || refunds.any(|refund| refund.status == RefundStatus::Pending)
     }
 

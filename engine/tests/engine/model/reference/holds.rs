@@ -43,7 +43,7 @@ impl ModelShard {
         refusals.add_if(has_key && !self.is_below_key_limit(&reservation.buyer), Refusal::TooManyKeys);
         check_status(reservation, &[ReservationStatus::Held], refusals);
         self.check_external_payment(reservation, refusals);
-        self.check_charges_set(reservation, refusals);
+        self.check_required_charges_present(reservation, refusals);
     }
 
     pub(crate) fn checkout(&mut self, id: ReservationId) -> CommandSuccess {
@@ -67,7 +67,7 @@ impl ModelShard {
         check_status(reservation, &[ReservationStatus::Held, ReservationStatus::Paying], refusals);
         if reservation.status.is_live() {
             self.check_external_payment(reservation, refusals);
-            self.check_charges_set(reservation, refusals);
+            self.check_required_charges_present(reservation, refusals);
             check_order_id_unused(self, confirm.order, refusals);
         }
     }
@@ -80,8 +80,8 @@ impl ModelShard {
         CommandSuccess::Confirmed(id)
     }
 
-    pub(crate) fn check_abandon_checkout(&self, release: &AbandonCheckout, refusals: &mut Refusals) {
-        let Some(reservation) = self.find_visible_reservation(release.reservation, release.buyer.as_ref())
+    pub(crate) fn check_abandon_checkout(&self, abandon: &AbandonCheckout, refusals: &mut Refusals) {
+        let Some(reservation) = self.find_visible_reservation(abandon.reservation, abandon.buyer.as_ref())
         else {
             return refusals.add(Refusal::NotFound);
         };
@@ -124,7 +124,7 @@ impl ModelShard {
         refusals.add_if(is_held && mode == PaymentMode::Provider, mode_mismatch);
     }
 
-    fn check_charges_set(&self, reservation: &Reservation, refusals: &mut Refusals) {
+    fn check_required_charges_present(&self, reservation: &Reservation, refusals: &mut Refusals) {
         let is_missing = reservation.status == ReservationStatus::Held
             && self.products[&reservation.product].details.require_charges
             && reservation.charges.is_none();
@@ -188,13 +188,14 @@ impl ModelShard {
         refusals.add_if(mode != PaymentMode::Provider, mode_mismatch);
         let is_request_failure =
             |payment: &&PaymentAttempt| matches!(payment.error, Some(PaymentError::RequestFailed(_)));
-        let (all, uncounted) =
+        let (attempt_count, request_failure_count) =
             (reservation.attempts.len(), reservation.attempts.iter().filter(is_request_failure).count());
         refusals.add_if(
-            all - uncounted >= PAYMENT_ATTEMPTS_MAX || all >= PAYMENT_ATTEMPTS_HARD_MAX,
+            attempt_count - request_failure_count >= PAYMENT_ATTEMPTS_MAX
+                || attempt_count >= PAYMENT_ATTEMPTS_HARD_MAX,
             Refusal::Conflict(ConflictState::PaymentAttemptsExhausted),
         );
-        self.check_charges_set(reservation, refusals);
+        self.check_required_charges_present(reservation, refusals);
         check_order_id_unused(self, pay.order, refusals);
     }
 

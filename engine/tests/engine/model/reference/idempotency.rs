@@ -10,7 +10,7 @@ use super::records::{DAY_MS, IdempotencyRecord, add_millis};
 const IDEMPOTENCY_KEYS_PER_BUYER: usize = 1_000;
 
 impl ModelShard {
-    pub(crate) fn lookup_key(&self, scope: &IdempotencyScope) -> Option<&IdempotencyRecord> {
+    pub(crate) fn find_idempotency_record(&self, scope: &IdempotencyScope) -> Option<&IdempotencyRecord> {
         self.idempotency_records.iter().find(|record| record.scope == *scope)
     }
 
@@ -25,14 +25,14 @@ impl ModelShard {
         &mut self,
         scope: &IdempotencyScope,
         command: &Command,
-        done: &CommandSuccess,
+        success: &CommandSuccess,
         response: &ShardResponse,
     ) {
-        let buyer = self.buyer_of(done);
+        let buyer = self.buyer_of(success);
         if buyer.as_ref().is_some_and(|buyer| !self.is_below_key_limit(buyer)) {
             return self.edge_cases.push("result not recorded at the key limit".into());
         }
-        if let Some(reservation) = reservation_of(done).and_then(|id| self.reservations.get_mut(&id))
+        if let Some(reservation) = reservation_id_of(success).and_then(|id| self.reservations.get_mut(&id))
             && !reservation.status.is_live()
         {
             reservation.retained_until = add_millis(self.now, DAY_MS);
@@ -42,23 +42,23 @@ impl ModelShard {
             request: canonical_request(command),
             recorded_at: self.now,
             buyer,
-            success: done.clone(),
+            success: success.clone(),
             response: response.clone(),
         });
     }
 
-    fn buyer_of(&self, done: &CommandSuccess) -> Option<BuyerId> {
-        let order = match done {
+    fn buyer_of(&self, success: &CommandSuccess) -> Option<BuyerId> {
+        let order = match success {
             CommandSuccess::Refunded(id) | CommandSuccess::RefundStarted(id) => Some(self.refunds[id].order),
             _ => None,
         };
         let order_buyer = order.map(|id| self.orders[&id].buyer.clone());
-        order_buyer.or_else(|| Some(self.reservations[&reservation_of(done)?].buyer.clone()))
+        order_buyer.or_else(|| Some(self.reservations[&reservation_id_of(success)?].buyer.clone()))
     }
 }
 
-pub(crate) fn reservation_of(done: &CommandSuccess) -> Option<engine::ReservationId> {
-    match done {
+pub(crate) fn reservation_id_of(success: &CommandSuccess) -> Option<engine::ReservationId> {
+    match success {
         CommandSuccess::Reserved(id)
         | CommandSuccess::Ordered(id)
         | CommandSuccess::Cancelled(id)

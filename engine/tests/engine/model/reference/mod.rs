@@ -6,26 +6,26 @@
 //! refuse a command, the model collects every reason that applies and then chooses one.
 
 mod archive;
-mod attempts;
 mod dispatch;
-mod edits;
 mod erasure;
 mod holds;
 mod idempotency;
 mod model_shard;
+mod payment_reports;
+mod payment_syncs;
+mod payment_transitions;
 mod products;
 mod records;
 mod refunds;
 mod refusals;
-mod reports;
+mod reservation_edits;
+mod reservation_requests;
 mod returns;
-mod syncs;
 mod time;
-mod transitions;
 mod views;
 mod waiting_lists;
 
 pub(crate) use dispatch::{Request, needs_state_machine_v2};
 pub(crate) use model_shard::ModelShard;
+pub(crate) use payment_transitions::Transition;
 pub(crate) use records::{Order, OrderPayment, PaymentAttempt, PaymentStage, Reservation};
-pub(crate) use transitions::Transition;

@@ -24,7 +24,7 @@ pub(crate) struct ModelShard {
     pub(crate) idempotency_records: Vec<IdempotencyRecord>,
     pub(crate) provider_cursors: BTreeMap<AccountName, UnixMillis>,
     /// Opaque bytes that the shard stores on behalf of the server, which updates them by compare-and-set.
-    pub(crate) node_register: CasRegister,
+    pub(crate) cas_value: CasRegister,
     /// The queues, waitlists and draws (lotteries).
     pub(crate) waiting_lists: WaitingLists,
     /// The events that the real engine emitted for the current batch of commands. The model copies from them
@@ -41,8 +41,9 @@ impl ModelShard {
     }
 
     pub(crate) fn held_units(&self, product: &ProductId) -> u64 {
-        let all = self.reservations.values();
-        let live = all.filter(|reservation| reservation.product == *product && reservation.status.is_live());
+        let all_reservations = self.reservations.values();
+        let live = all_reservations
+            .filter(|reservation| reservation.product == *product && reservation.status.is_live());
         live.map(|reservation| u64::from(reservation.quantity)).sum()
     }
 

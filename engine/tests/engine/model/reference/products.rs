@@ -31,7 +31,7 @@ impl ModelShard {
         conditions.into_iter().find(|&(applies, _)| applies).expect("the last condition is always true").1
     }
 
-    pub(crate) fn check_put(&self, put: &PutProduct, refusals: &mut Refusals) {
+    pub(crate) fn check_put_product(&self, put: &PutProduct, refusals: &mut Refusals) {
         invalid_fields(&put.terms).into_iter().for_each(|field| refusals.add(Refusal::Invalid(field)));
         self.check_revision(&put.product, put.if_revision, refusals);
         if let Some(product) = self.products.get(&put.product) {
@@ -47,8 +47,8 @@ impl ModelShard {
         }
     }
 
-    pub(crate) fn check_save(&self, save: &SaveProduct, refusals: &mut Refusals) {
-        self.check_put(&save.put, refusals);
+    pub(crate) fn check_save_product(&self, save: &SaveProduct, refusals: &mut Refusals) {
+        self.check_put_product(&save.put, refusals);
         let valid = 1_000..=hold_ms_max(save.put.terms.payment_mode);
         let is_invalid = save.details.offer_duration.is_some_and(|offer| !valid.contains(&offer.0));
         refusals
@@ -65,7 +65,7 @@ impl ModelShard {
 
     /// Returns one item for each product in the product group `command.group`: the `PutProduct` that applies
     /// the change, or `None` if the product is archived.
-    fn group_puts(&self, command: &ChangeGroup) -> Vec<Option<PutProduct>> {
+    fn put_commands_for_group(&self, command: &ChangeGroup) -> Vec<Option<PutProduct>> {
         let members = self.products.iter().filter(|(id, _)| id.group() == &*command.group);
         let put = |(id, product): (&ProductId, &Product)| {
             let old = product.terms.clone();
@@ -79,15 +79,15 @@ impl ModelShard {
         members.map(put).collect()
     }
 
-    pub(crate) fn check_group(&self, command: &ChangeGroup, refusals: &mut Refusals) {
-        let puts = self.group_puts(command);
+    pub(crate) fn check_change_group(&self, command: &ChangeGroup, refusals: &mut Refusals) {
+        let puts = self.put_commands_for_group(command);
         refusals.add_if(puts.is_empty(), Refusal::NotFound);
-        puts.iter().flatten().for_each(|put| self.check_put(put, refusals));
+        puts.iter().flatten().for_each(|put| self.check_put_product(put, refusals));
     }
 
     pub(crate) fn change_group(&mut self, command: &ChangeGroup) -> CommandSuccess {
         let mut summary = GroupSummary::default();
-        for put in self.group_puts(command) {
+        for put in self.put_commands_for_group(command) {
             summary.product_count += 1;
             summary.skipped_count += u32::from(put.is_none());
             let Some(put) = put else { continue };
@@ -128,12 +128,12 @@ impl ModelShard {
     }
 
     /// Collects the refusals for pausing, resuming or archiving. Archiving an archived product is allowed.
-    pub(crate) fn check_status_change(&self, id: &ProductId, archives: bool, refusals: &mut Refusals) {
+    pub(crate) fn check_status_change(&self, id: &ProductId, is_archiving: bool, refusals: &mut Refusals) {
         let Some(product) = self.products.get(id) else { return refusals.add(Refusal::NotFound) };
-        if product.is_archived && !archives {
+        if product.is_archived && !is_archiving {
             refusals.add(self.product_conflict(id));
         }
-        if archives && !product.is_archived {
+        if is_archiving && !product.is_archived {
             self.check_not_frozen(id, refusals);
         }
     }
@@ -155,7 +155,7 @@ impl ModelShard {
         let Some(product) = self.products.get(&adjust.product) else {
             return refusals.add(Refusal::NotFound);
         };
-        let (total, field) = self.new_total(adjust);
+        let (total, field) = self.total_after_adjustment(adjust);
         refusals.add_if(total > i128::from(STOCK_MAX), Refusal::Invalid(field));
         self.check_revision(&adjust.product, adjust.if_revision, refusals);
         refusals.add_if(product.is_archived, self.product_conflict(&adjust.product));
@@ -170,7 +170,7 @@ impl ModelShard {
         refusals.add_if(total < i128::from(held + sold), Refusal::StockCommitted { held, sold });
     }
 
-    fn new_total(&self, adjust: &ChangeStock) -> (i128, InvalidField) {
+    fn total_after_adjustment(&self, adjust: &ChangeStock) -> (i128, InvalidField) {
         let stock = self.stock(&adjust.product);
         match adjust.change {
             StockChange::Delta(delta) => (i128::from(stock.total) + i128::from(delta), InvalidField::Delta),
@@ -180,7 +180,7 @@ impl ModelShard {
     }
 
     pub(crate) fn adjust_stock(&mut self, adjust: &ChangeStock) -> CommandSuccess {
-        let total = u64::try_from(self.new_total(adjust).0).expect("it was validated");
+        let total = u64::try_from(self.total_after_adjustment(adjust).0).expect("it was validated");
         let product = self.products.get_mut(&adjust.product).expect("existence was checked earlier");
         let delta = total.cast_signed() - product.total_units.cast_signed();
         product.total_units = total;

@@ -98,7 +98,7 @@ impl Order {
         if self.is_restocked { 0 } else { self.quantity - self.return_quantities.iter().sum::<u32>() }
     }
 
-    pub(crate) fn capture(&self) -> CaptureStatus {
+    pub(crate) fn capture_status(&self) -> CaptureStatus {
         match self.payment {
             OrderPayment::Provider { capture, .. } => capture,
             OrderPayment::Free | OrderPayment::External(_) => CaptureStatus::External,
@@ -147,7 +147,10 @@ impl Reservation {
                 Some(last) if last.stage.can_be_authorized() => {
                     let has_grace = last.authorization_window_ms.is_some() && last.intent.is_some();
                     let grace = if has_grace { FINAL_CHECK_GRACE_MS } else { 0 };
-                    Some(add_millis(last.pay_by(self.release_by()), grace).min(self.release_by()))
+                    Some(
+                        add_millis(last.authorization_deadline(self.release_by()), grace)
+                            .min(self.release_by()),
+                    )
                 }
                 _ => Some(self.release_by()),
             },
@@ -250,7 +253,7 @@ impl PaymentAttempt {
     }
 
     /// Returns the deadline for the authorization.
-    pub(crate) fn pay_by(&self, release_by: UnixMillis) -> UnixMillis {
+    pub(crate) fn authorization_deadline(&self, release_by: UnixMillis) -> UnixMillis {
         self.started_at.map_or(release_by, |started_at| {
             add_millis(started_at, self.authorization_window_ms.unwrap_or(PAYMENT_WINDOW_MS)).min(release_by)
         })

@@ -10,9 +10,14 @@ use super::records::{Order, OrderPayment, Refund};
 use super::refusals::Refusals;
 
 impl ModelShard {
-    pub(crate) fn check_refund(&self, command: &RefundCommand, has_key: bool, refusals: &mut Refusals) {
+    pub(crate) fn check_refund(
+        &self,
+        command: &RefundCommand,
+        has_idempotency_key: bool,
+        refusals: &mut Refusals,
+    ) {
         let Some(order) = self.orders.get(&command.order) else { return refusals.add(Refusal::NotFound) };
-        refusals.add_if(has_key && !self.is_below_key_limit(&order.buyer), Refusal::TooManyKeys);
+        refusals.add_if(has_idempotency_key && !self.is_below_key_limit(&order.buyer), Refusal::TooManyKeys);
         let conflict = Refusal::Conflict(ConflictState::Order(self.order_status(command.order)));
         refusals.add_if(self.refunds.contains_key(&command.id), conflict.clone());
         if self.has_nothing_to_refund(command.order) {
@@ -87,7 +92,7 @@ impl ModelShard {
         let refund = self.refunds.get_mut(&id).expect("existence was checked earlier");
         let order = refund.order;
         refund.events_polled = refund.events_polled.max(report.last_seen_event.min(refund.events_received));
-        let needs_sync = match &report.result {
+        let needs_provider_sync = match &report.result {
             ProviderResult::RefundCreated(_, provider_id) if refund.provider_id.is_none() => {
                 refund.provider_id = Some(provider_id.clone());
                 refund.requested_remainder.is_some_and(|remainder| remainder != refund.amount)
@@ -109,7 +114,7 @@ impl ModelShard {
             }
             _ => false,
         };
-        if needs_sync {
+        if needs_provider_sync {
             self.request_sync(order);
         }
     }
@@ -124,10 +129,10 @@ impl ModelShard {
     }
 
     /// Returns whether an order's units are back on sale although the buyer did not get all the money back.
-    pub(crate) fn has_returned_refund(&self, id: OrderId) -> bool {
+    pub(crate) fn is_restocked_without_full_refund(&self, id: OrderId) -> bool {
         let order = &self.orders[&id];
         order.is_restocked
-            && order.capture() == CaptureStatus::Captured
+            && order.capture_status() == CaptureStatus::Captured
             && self.refundable_amount(id) > 0
             && !order.disputes.iter().any(|dispute| &*dispute.status == "lost")
     }

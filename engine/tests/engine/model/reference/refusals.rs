@@ -23,11 +23,11 @@ impl Refusals {
 
     /// Returns the refusal whose error code is listed first in `docs/api.md`. Ties go to the one added first.
     pub(crate) fn highest_precedence(self) -> Option<Refusal> {
-        self.0.into_iter().min_by_key(rank)
+        self.0.into_iter().min_by_key(precedence_rank)
     }
 }
 
-fn rank(refusal: &Refusal) -> usize {
+fn precedence_rank(refusal: &Refusal) -> usize {
     match refusal {
         Refusal::NotReady => 0,
         Refusal::TooLate => 1,

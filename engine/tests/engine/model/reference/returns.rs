@@ -15,7 +15,7 @@ impl ModelShard {
         let is_invalid = command.quantity == 0 || command.quantity > returnable;
         refusals.add_if(is_invalid, Refusal::Invalid(InvalidField::ReturnQuantity { returnable }));
         let conflict = Refusal::Conflict(ConflictState::CapturePending(self.order_status(command.order)));
-        refusals.add_if(order.capture() == CaptureStatus::Pending, conflict);
+        refusals.add_if(order.capture_status() == CaptureStatus::Pending, conflict);
     }
 
     pub(crate) fn return_units(&mut self, command: &ReturnUnits) -> CommandSuccess {

@@ -44,7 +44,7 @@ impl ModelShard {
             if reservation.status.is_live() || reservation.retained_until > now {
                 return true;
             }
-            let is_open = reservation.attempts.iter().any(|payment| may_change(payment, now));
+            let is_open = reservation.attempts.iter().any(|payment| payment_may_change(payment, now));
             let when = if reservation.retained_until == now { " exactly on time" } else { "" };
             self.edge_cases
                 .push(format!("reservation is {}{when}", if is_open { "retained" } else { "purged" }));
@@ -82,7 +82,7 @@ impl ModelShard {
 }
 
 /// Returns whether a payment attempt can still change. A reservation with such an attempt is not purged.
-fn may_change(payment: &PaymentAttempt, now: UnixMillis) -> bool {
+fn payment_may_change(payment: &PaymentAttempt, now: UnixMillis) -> bool {
     let refund_may_fail = payment.compensating_refund_id.is_some()
         && now < add_millis(payment.compensated_at, REFUND_RECHECK_PERIOD_MS);
     match payment.stage {

@@ -43,7 +43,7 @@ impl ModelShard {
                 status: last.status(is_paying),
                 attempt: u8::try_from(reservation.attempts.len()).expect("at most ten payment attempts"),
                 amount: Extension(last.amount),
-                pay_by: last.pay_by(reservation.release_by()),
+                pay_by: last.authorization_deadline(reservation.release_by()),
                 next_action: last.next_action.clone(),
                 error: last.error.clone(),
             })

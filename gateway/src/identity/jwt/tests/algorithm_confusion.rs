@@ -27,9 +27,9 @@ fn public_key_encodings() -> Vec<Vec<u8>> {
         ]);
         encodings.extend(raw);
     }
-    let set: serde_json::Value = serde_json::from_str(JWKS).expect("JSON");
+    let key_set: serde_json::Value = serde_json::from_str(JWKS).expect("JSON");
     for member in ["n", "x", "y"] {
-        let values = set["keys"].as_array().expect("keys").iter().filter_map(|key| key[member].as_str());
+        let values = key_set["keys"].as_array().expect("keys").iter().filter_map(|key| key[member].as_str());
         for value in values {
             let raw = URL_SAFE_NO_PAD.decode(value);
             encodings.extend([value.as_bytes().to_vec(), raw.expect("base 64")]);
@@ -117,12 +117,12 @@ fn kid_selects_key() {
         json!({ "kty": "oct", "kid": kid, "k": secret })
     };
     let old_secret = "another-secret-of-more-than-32-characters";
-    let set =
+    let key_set =
         json!({ "keys": [symmetric_jwk("old", old_secret), symmetric_jwk("new", HS256_SECRET)] }).to_string();
     let verify_with_kid = |kid: Option<&str>| {
         let header = kid.map_or(json!({ "alg": "HS256" }), |kid| json!({ "alg": "HS256", "kid": kid }));
         verify_with_keys(
-            parse_key_set(&set),
+            parse_key_set(&key_set),
             &token_with_header(&header, &alice_claims(), |message| sign("HS256", message)),
         )
     };
@@ -139,7 +139,7 @@ fn kid_selects_key() {
 }
 
 #[test]
-fn rsa_key_allows_both_paddings_unless_it_declares_one() {
+fn rsa_key_accepts_rs256_and_ps256_unless_it_declares_one_algorithm() {
     let jwks = |algorithm: &str| JWKS.replace("\"rsa-1\"", &format!("\"rsa-1\", \"alg\": \"{algorithm}\""));
     let cases = [
         (JWKS.to_owned(), [true, true]),

@@ -22,24 +22,24 @@ struct FetchFixture {
 
 impl FetchFixture {
     async fn run(test: impl AsyncFnOnce(&FetchFixture)) {
-        let setup = FetchFixture {
+        let fixture = FetchFixture {
             verifier: JwtVerifier::with_fetched_keys(ClaimsPolicy::default(), KeySet::default()),
             fetch_count: Cell::new(0),
             is_provider_up: Cell::new(true),
             provider_latency: Cell::new(Duration::from_millis(10)),
         };
         let fetch = async || {
-            setup.fetch_count.set(setup.fetch_count.get() + 1);
-            sleep(setup.provider_latency.get()).await;
-            if setup.is_provider_up.get() {
-                setup.verifier.replace_keys(parse_key_set(JWKS));
+            fixture.fetch_count.set(fixture.fetch_count.get() + 1);
+            sleep(fixture.provider_latency.get()).await;
+            if fixture.is_provider_up.get() {
+                fixture.verifier.replace_keys(parse_key_set(JWKS));
             }
-            setup.is_provider_up.get()
+            fixture.is_provider_up.get()
         };
         tokio::select! {
             biased;
-            () = test(&setup) => {}
-            () = setup.verifier.run_fetches(FETCH_INTERVAL, fetch) => unreachable!("fetches never end"),
+            () = test(&fixture) => {}
+            () = fixture.verifier.run_fetches(FETCH_INTERVAL, fetch) => unreachable!("fetches never end"),
         }
     }
 
@@ -59,27 +59,27 @@ fn unknown_key_token() -> String {
 }
 
 #[tokio::test(start_paused = true)]
-async fn unknown_keys_cause_one_fetch_in_five_seconds() {
-    FetchFixture::run(async |setup| {
+async fn unknown_keys_cause_at_most_one_fetch_per_five_seconds() {
+    FetchFixture::run(async |fixture| {
         assert_eq!(
-            setup.verify(&issue_token("ES256", &alice_claims())).await,
+            fixture.verify(&issue_token("ES256", &alice_claims())).await,
             Ok(()),
             "waits for the first fetch"
         );
         let started_at = Instant::now();
         while started_at.elapsed() < Duration::from_secs(60) {
-            assert_eq!(setup.verify(&unknown_key_token()).await, Err(JwtError::UnknownKey));
+            assert_eq!(fixture.verify(&unknown_key_token()).await, Err(JwtError::UnknownKey));
             sleep(Duration::from_millis(100)).await;
         }
-        assert_eq!(setup.fetch_count.get(), 1 + 12);
+        assert_eq!(fixture.fetch_count.get(), 1 + 12);
     })
     .await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn tokens_without_an_unknown_public_key_trigger_no_fetch() {
-    FetchFixture::run(async |setup| {
-        assert_eq!(setup.verify(&issue_token("ES256", &alice_claims())).await, Ok(()));
+    FetchFixture::run(async |fixture| {
+        assert_eq!(fixture.verify(&issue_token("ES256", &alice_claims())).await, Ok(()));
         let unsupported =
             token_with_header(&json!({ "alg": "RS512", "kid": "other" }), &alice_claims(), |_| Vec::new());
         for token in [
@@ -88,23 +88,23 @@ async fn tokens_without_an_unknown_public_key_trigger_no_fetch() {
             unsupported,
             "a.b.c".to_owned(),
         ] {
-            assert!(setup.verifier.fetch_missing_key(token.as_bytes()).is_none(), "{token}");
+            assert!(fixture.verifier.fetch_missing_key(token.as_bytes()).is_none(), "{token}");
         }
         sleep(FETCH_INTERVAL * 3 + Duration::from_secs(1)).await;
-        assert_eq!(setup.fetch_count.get(), 1 + 3);
+        assert_eq!(fixture.fetch_count.get(), 1 + 3);
     })
     .await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn hanging_provider_delays_only_unknown_keys() {
-    FetchFixture::run(async |setup| {
+async fn hanging_provider_delays_only_tokens_with_unknown_keys() {
+    FetchFixture::run(async |fixture| {
         let known_key_token = issue_token("ES256", &alice_claims());
-        assert_eq!(setup.verify(&known_key_token).await, Ok(()));
-        setup.provider_latency.set(Duration::from_secs(3_600));
+        assert_eq!(fixture.verify(&known_key_token).await, Ok(()));
+        fixture.provider_latency.set(Duration::from_secs(3_600));
         let started_at = Instant::now();
-        assert_eq!(setup.verify(&unknown_key_token()).await, Err(JwtError::KeysUnavailable));
-        assert_eq!(setup.verify(&known_key_token).await, Ok(()));
+        assert_eq!(fixture.verify(&unknown_key_token()).await, Err(JwtError::KeysUnavailable));
+        assert_eq!(fixture.verify(&known_key_token).await, Ok(()));
         assert_eq!(started_at.elapsed(), Duration::from_secs(3));
     })
     .await;
@@ -112,14 +112,14 @@ async fn hanging_provider_delays_only_unknown_keys() {
 
 #[tokio::test(start_paused = true)]
 async fn failed_fetch_is_retried() {
-    FetchFixture::run(async |setup| {
+    FetchFixture::run(async |fixture| {
         let token = issue_token("ES256", &alice_claims());
-        setup.is_provider_up.set(false);
-        assert_eq!(setup.verify(&token).await, Err(JwtError::KeysUnavailable));
-        assert_eq!(setup.verify("not a JWT").await, Err(JwtError::Malformed));
-        setup.is_provider_up.set(true);
+        fixture.is_provider_up.set(false);
+        assert_eq!(fixture.verify(&token).await, Err(JwtError::KeysUnavailable));
+        assert_eq!(fixture.verify("not a JWT").await, Err(JwtError::Malformed));
+        fixture.is_provider_up.set(true);
         sleep(Duration::from_secs(6)).await;
-        assert_eq!((setup.fetch_count.get(), setup.verify(&token).await), (2, Ok(())));
+        assert_eq!((fixture.fetch_count.get(), fixture.verify(&token).await), (2, Ok(())));
     })
     .await;
 }

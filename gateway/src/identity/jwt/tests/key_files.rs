@@ -73,7 +73,7 @@ proptest! {
 }
 
 #[test]
-fn published_secrets_and_malformed_keys_are_ignored() {
+fn published_key_set_ignores_symmetric_and_malformed_keys() {
     let mut set: serde_json::Value = serde_json::from_str(JWKS).expect("JSON");
     let secret = json!({ "kty": "oct", "k": base64::prelude::BASE64_URL_SAFE_NO_PAD.encode(HS256_SECRET) });
     let small = json!({ "kty": "RSA", "n": "AQAB", "e": "AQAB", "kid": "small" });
@@ -92,8 +92,8 @@ fn published_secrets_and_malformed_keys_are_ignored() {
 #[test]
 fn unsupported_jwks_keys_are_ignored() {
     let set: serde_json::Value = serde_json::from_str(JWKS).expect("JSON");
-    let key_with = |number: usize, member: &str, value: &str| {
-        let mut key = set["keys"][number].clone();
+    let key_with = |key_index: usize, member: &str, value: &str| {
+        let mut key = set["keys"][key_index].clone();
         key[member] = json!(value);
         key
     };

@@ -78,8 +78,12 @@ fn tampered_token_is_rejected() {
 #[test]
 fn malformed_token_is_rejected() {
     let long = "a".repeat(10_000);
-    for wrong in ["", ".", "..", "...", "a.b.c", "e30.e30.", "e30.e30.e30", &long, "ä.ö.ü"] {
-        assert_eq!(verify_with_keys(all_keys(), wrong), Err(JwtError::Malformed), "{wrong}");
+    for malformed_token in ["", ".", "..", "...", "a.b.c", "e30.e30.", "e30.e30.e30", &long, "ä.ö.ü"] {
+        assert_eq!(
+            verify_with_keys(all_keys(), malformed_token),
+            Err(JwtError::Malformed),
+            "{malformed_token}"
+        );
     }
     let valid = issue_token("HS256", &alice_claims());
     for end in 0..valid.len() {

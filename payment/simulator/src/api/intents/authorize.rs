@@ -23,7 +23,7 @@ pub(super) fn authorize(
     card: &TestCard,
     confirmation: ConfirmParams,
 ) -> Result<Intent, ApiError> {
-    if let Some(token) = &confirmation.token {
+    if let Some(token) = &confirmation.confirmation_token {
         mark_token_used(txn, token, &intent);
     }
     if let Some(method) = confirmation.payment_method {
@@ -31,7 +31,7 @@ pub(super) fn authorize(
     }
     intent.action = None;
     intent.failure = None;
-    if let Some(OutcomeOverride::HoldExpiry(seconds)) = txn.context.outcome_override {
+    if let Some(OutcomeOverride::AuthorizationExpiry(seconds)) = txn.context.outcome_override {
         intent.hold_seconds = Some(seconds);
     }
     if let Some(OutcomeOverride::Decline(decline)) = txn.context.outcome_override {

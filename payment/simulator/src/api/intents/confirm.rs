@@ -44,7 +44,7 @@ pub(super) fn check_confirmable(
         return Err(unexpected_state_error(txn, intent, not_confirmable_message(intent)));
     }
     let embed_intent = |error| embed_intent_in_error(txn, intent, error);
-    if let Some(id) = &confirmation.token {
+    if let Some(id) = &confirmation.confirmation_token {
         let token = find_usable_token(txn, id, intent).map_err(embed_intent)?;
         confirmation.fill_from_token(token);
     }

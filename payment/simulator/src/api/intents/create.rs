@@ -9,7 +9,7 @@ use super::params::{
     ConfirmParams, IntentDetails, check_amount, find_card, read_capture_method, read_currency,
     read_three_d_secure,
 };
-use crate::api::customers::check_customer;
+use crate::api::customers::check_customer_exists;
 use crate::api::operation::{Operation, TargetIntent};
 use crate::expand::{ExpandPaths, ObjectKind};
 use crate::form::FormFields;
@@ -67,7 +67,7 @@ pub(in crate::api) fn create(_: String, mut fields: FormFields) -> Result<Operat
 impl CreateParams {
     fn execute(mut self, txn: &mut Transaction<'_>) -> Result<Value, ApiError> {
         if let Some(customer) = &self.customer {
-            check_customer(txn, customer)?;
+            check_customer_exists(txn, customer)?;
         }
         if let Some(method) = &self.payment_method {
             find_card(txn, method, self.customer.as_deref())?;

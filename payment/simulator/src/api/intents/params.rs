@@ -89,7 +89,7 @@ impl IntentDetails {
 #[derive(Debug)]
 pub(super) struct ConfirmParams {
     pub(super) payment_method: Option<String>,
-    pub(super) token: Option<String>,
+    pub(super) confirmation_token: Option<String>,
     pub(super) return_url: Option<String>,
     /// Whether the client handles actions through an SDK instead of a redirect.
     pub(super) use_stripe_sdk: Option<bool>,
@@ -102,13 +102,13 @@ impl ConfirmParams {
     /// Reads all confirmation parameters except the payment method. Also returns the name of the first
     /// parameter that was present.
     pub(super) fn read(fields: &mut FormFields) -> Result<(ConfirmParams, Option<&'static str>), ApiError> {
-        let token = fields.take_text("confirmation_token")?;
+        let confirmation_token = fields.take_text("confirmation_token")?;
         let return_url = fields.take_url("return_url")?;
         let off_session = fields.take_one_of("off_session", &["true", "false", "one_off", "recurring"])?;
         let error_on_requires_action = fields.take_boolean("error_on_requires_action")?;
         let use_stripe_sdk = fields.take_boolean("use_stripe_sdk")?;
         let present = [
-            (token.is_some(), "confirmation_token"),
+            (confirmation_token.is_some(), "confirmation_token"),
             (return_url.is_some(), "return_url"),
             (off_session.is_some(), "off_session"),
             (error_on_requires_action.is_some(), "error_on_requires_action"),
@@ -116,7 +116,7 @@ impl ConfirmParams {
         ];
         let confirmation = ConfirmParams {
             payment_method: None,
-            token,
+            confirmation_token,
             return_url,
             use_stripe_sdk,
             off_session: off_session.is_some_and(|value| value != "false"),

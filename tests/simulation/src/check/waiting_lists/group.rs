@@ -45,11 +45,11 @@ impl GroupModel {
         queue.into_iter().chain(draw).chain(waitlists)
     }
 
-    fn queue(&mut self) -> Result<&mut QueueModel, &'static str> {
+    fn require_queue(&mut self) -> Result<&mut QueueModel, &'static str> {
         self.queue.as_mut().ok_or("the group has no queue")
     }
 
-    fn draw(&mut self) -> Result<&mut DrawModel, &'static str> {
+    fn require_draw(&mut self) -> Result<&mut DrawModel, &'static str> {
         self.draw.as_mut().ok_or("the group has no draw")
     }
 
@@ -66,42 +66,44 @@ impl GroupModel {
         self.draw.as_ref().is_some_and(|draw| !draw.is_done())
     }
 
-    fn products(&self, state: &Shard) -> impl Iterator<Item = ProductView> {
-        self.waitlists.keys().filter_map(|id| state.product(id))
+    fn products(&self, shard: &Shard) -> impl Iterator<Item = ProductView> {
+        self.waitlists.keys().filter_map(|id| shard.product(id))
     }
 
     /// Applies a command that succeeded. `state` is the shard after the command.
     pub(super) fn on_command(
         &mut self,
         command: &WaitingListCommand,
-        state: &Shard,
+        shard: &Shard,
         beacon: &LocalBeacon,
     ) -> Result<(), String> {
-        let now = state.now();
+        let now = shard.now();
         match command {
             WaitingListCommand::SetMode { mode, force, .. } => self.set_mode(mode, *force, now)?,
-            WaitingListCommand::ChangeQueue(_, patch) => self.queue()?.apply_patch(patch),
+            WaitingListCommand::ChangeQueue(_, patch) => self.require_queue()?.apply_patch(patch),
             WaitingListCommand::Admit { buyers, expires_at, .. } => {
                 for buyer in buyers {
                     let number = self.next_rank_number();
-                    self.queue()?.admit_by_operator(buyer, *expires_at, now, number);
+                    self.require_queue()?.admit_by_operator(buyer, *expires_at, now, number);
                 }
             }
             WaitingListCommand::ClearWaitlist(product) => self.waitlist(product).entries.clear(),
-            WaitingListCommand::Join(buyer, request) => self.join(buyer, request, state)?,
+            WaitingListCommand::Join(buyer, request) => self.join(buyer, request, shard)?,
             WaitingListCommand::Leave(buyer, name) => {
                 if let WaitingListName::Draw(_) = name {
-                    self.draw()?.check_open(now)?;
+                    self.require_draw()?.check_open(now)?;
                 }
                 let list = self.lists().find(|(other, _)| other == name);
                 list.and_then(|(_, list)| list.entries.remove(buyer)).ok_or("the buyer had no entry")?;
             }
-            WaitingListCommand::Shuffle { .. } => self.queue()?.shuffle(now)?,
+            WaitingListCommand::Shuffle { .. } => self.require_queue()?.shuffle(now)?,
             WaitingListCommand::CommitDraw { commitment, .. } => {
                 let id = self.id.clone();
-                self.draw()?.commit(&id, *commitment)?;
+                self.require_draw()?.commit(&id, *commitment)?;
             }
-            WaitingListCommand::RevealDraw { signature, .. } => self.draw()?.reveal(beacon, *signature)?,
+            WaitingListCommand::RevealDraw { signature, .. } => {
+                self.require_draw()?.reveal(beacon, *signature)?
+            }
             WaitingListCommand::AllocateDraw { .. } => {}
         }
         Ok(())
@@ -145,22 +147,22 @@ impl GroupModel {
         }
     }
 
-    fn join(&mut self, buyer: &BuyerId, request: &JoinRequest, state: &Shard) -> Result<(), String> {
-        let (now, number) = (state.now(), self.next_rank_number());
+    fn join(&mut self, buyer: &BuyerId, request: &JoinRequest, shard: &Shard) -> Result<(), String> {
+        let (now, number) = (shard.now(), self.next_rank_number());
         match request {
-            JoinRequest::Queue(_) => self.queue()?.join(buyer, now, number),
+            JoinRequest::Queue(_) => self.require_queue()?.join(buyer, now, number),
             JoinRequest::Waitlist { product, quantity } => {
                 let status = self.waitlist(product).status_of(buyer);
                 if !matches!(status, Some(EntryStatus::Waiting | EntryStatus::Offered)) {
                     let rank = self
-                        .waitlist_rank(buyer, product, state)?
+                        .waitlist_rank(buyer, product, shard)?
                         .unwrap_or(EntryRank::WithoutQueueEntry(number));
                     let entry = ExpectedEntry::waiting(rank, now, Some((product.clone(), *quantity)));
                     self.waitlist(product).entries.insert(buyer.clone(), entry);
                 }
             }
             JoinRequest::Draw { product, quantity, ticket } => {
-                let draw = self.draw()?;
+                let draw = self.require_draw()?;
                 if draw.entries.status_of(buyer).is_none() {
                     draw.check_open(now)?;
                     let entry =
@@ -180,10 +182,10 @@ impl GroupModel {
         &self,
         buyer: &BuyerId,
         product: &ProductId,
-        state: &Shard,
+        shard: &Shard,
     ) -> Result<Option<EntryRank>, &'static str> {
         let is_sold_out = || {
-            let queue = state.group_waiting_lists(&self.id).ok().and_then(|view| view.queue);
+            let queue = shard.group_waiting_lists(&self.id).ok().and_then(|view| view.queue);
             queue.is_some_and(|queue| queue.state == QueueState::SoldOut)
         };
         // The comparison includes equality, because all buyers who joined before the queue opened have the
@@ -215,7 +217,7 @@ impl GroupModel {
     ) -> Result<&'static str, String> {
         let (entry, counter) = match list {
             WaitingListName::Queue(_) => {
-                return Ok(match self.queue()?.on_admission(buyer, now)? {
+                return Ok(match self.require_queue()?.on_admission(buyer, now)? {
                     EntryRank::Presale(_) => "admissions by an operator",
                     EntryRank::Random => "admissions in shuffled order",
                     EntryRank::InOrder(_) | EntryRank::WithoutQueueEntry(_) => {
@@ -238,7 +240,7 @@ impl GroupModel {
             }
             WaitingListName::Draw(_) => {
                 let counter = if view.status == EntryStatus::Won { "draw wins" } else { "draw losses" };
-                (self.draw()?.on_result(buyer, view.status)?, counter)
+                (self.require_draw()?.on_result(buyer, view.status)?, counter)
             }
         };
         entry.reservation = view.reservation;
@@ -279,8 +281,8 @@ impl GroupModel {
     }
 
     /// Closes the draw and ends admissions when they are due. Returns the coverage counters to increment.
-    pub(super) fn on_time_advanced(&mut self, state: &Shard) -> Vec<&'static str> {
-        let (now, products) = (state.now(), || self.waitlists.keys().filter_map(|id| state.product(id)));
+    pub(super) fn on_time_advanced(&mut self, shard: &Shard) -> Vec<&'static str> {
+        let (now, products) = (shard.now(), || self.waitlists.keys().filter_map(|id| shard.product(id)));
         if let Some(draw) = self.draw.as_mut().filter(|draw| draw.settings.closes_at <= now) {
             let units = |view: ProductView| (view.id.to_string(), view.stock.available);
             draw.stock.get_or_insert_with(|| products().map(units).collect());
@@ -288,7 +290,7 @@ impl GroupModel {
         // Trust the shard when it marks a queue entry as done. A separate test in the `engine` crate checks
         // that the buyer then has a reservation.
         let is_done = |buyer: &BuyerId| {
-            entry_status_in_shard(state, &WaitingListName::Queue(self.id.clone()), buyer)
+            entry_status_in_shard(shard, &WaitingListName::Queue(self.id.clone()), buyer)
                 == Some(EntryStatus::Done)
         };
         let awaits_stock = || {
@@ -300,15 +302,15 @@ impl GroupModel {
 
     /// Checks that the shard has exactly the expected entries, and that no waitlist entry still waits
     /// although enough units are available for it.
-    pub(super) fn compare_with_shard(&mut self, state: &Shard) -> Result<(), String> {
+    pub(super) fn compare_with_shard(&mut self, shard: &Shard) -> Result<(), String> {
         for (name, list) in self.lists() {
-            list.compare_with_shard(state.now(), |buyer| state.buyer_entry(&name, buyer).ok())?;
+            list.compare_with_shard(shard.now(), |buyer| shard.buyer_entry(&name, buyer).ok())?;
         }
-        let view = state.group_waiting_lists(&self.id).map_err(|refusal| format!("{refusal:?}"))?;
+        let view = shard.group_waiting_lists(&self.id).map_err(|refusal| format!("{refusal:?}"))?;
         let queued = self.queue.as_ref().map(|queue| queue.places.waiting_entries().count());
-        let is_running = |id| state.product(id).is_some_and(|view| view.status != ProductStatus::Archived);
+        let is_unarchived = |id| shard.product(id).is_some_and(|view| view.status != ProductStatus::Archived);
         let waiting = self.waitlists.iter().flat_map(|(id, list)| list.waiting_entries().map(move |_| id));
-        let waitlisted = waiting.filter(|id| is_running(id)).count() as u64;
+        let waitlisted = waiting.filter(|id| is_unarchived(id)).count() as u64;
         if (view.queue.as_ref().map(|queue| queue.waiting_count as usize), view.waitlisted_count)
             != (queued, waitlisted)
         {
@@ -320,7 +322,7 @@ impl GroupModel {
         if waitlisted == 0 || self.has_undecided_draw() {
             return Ok(());
         }
-        for product in self.products(state).filter(|product| product.status == ProductStatus::Open) {
+        for product in self.products(shard).filter(|product| product.status == ProductStatus::Open) {
             let mut waiting = self.waitlists[&product.id].waiting_entries();
             if let Some((buyer, _)) = waiting.find(|(_, entry)| entry.quantity() <= product.stock.available) {
                 return Err(format!("{buyer} still waits, although {} has {:?}", product.id, product.stock));
@@ -330,8 +332,8 @@ impl GroupModel {
     }
 
     /// Returns whether the draw is over and the queue has nothing more to do.
-    pub(super) fn is_idle(&self, state: &Shard) -> bool {
-        let has_free_units = || self.products(state).any(|product| product.status == ProductStatus::Open);
+    pub(super) fn is_idle(&self, shard: &Shard) -> bool {
+        let has_free_units = || self.products(shard).any(|product| product.status == ProductStatus::Open);
         let is_busy = |queue: &QueueModel| {
             queue.places.entries_with_status(EntryStatus::Admitted).count() > 0
                 || (queue.places.waiting_entries().count() > 0 && !queue.settings.paused && has_free_units())
@@ -340,7 +342,7 @@ impl GroupModel {
         let may_free_units = || {
             let has_lists = self.queue.is_some()
                 || self.waitlists.values().flat_map(ListModel::waiting_entries).count() > 0;
-            has_lists && self.products(state).any(|product| product.stock.held > 0)
+            has_lists && self.products(shard).any(|product| product.stock.held > 0)
         };
         !self.has_undecided_draw() && !self.queue.as_ref().is_some_and(is_busy) && !may_free_units()
     }

@@ -16,7 +16,7 @@ use node::shard::request::ShardOp;
 use super::group_of;
 use crate::check::op_record::OpRecord;
 use crate::check::value_history::ValueHistory;
-use crate::check::write_id::reserve_of_op;
+use crate::check::write_id::reservation_request_of_op;
 
 #[derive(Debug, Default)]
 pub(crate) struct WaitingListHistory {
@@ -29,7 +29,7 @@ pub(crate) struct WaitingListHistory {
 impl WaitingListHistory {
     /// Includes the buyer's entry in later calls of [`WaitingListHistory::record`].
     pub(super) fn track(&mut self, list: &WaitingListName, buyer: &BuyerId) {
-        if self.versions(list, buyer).is_none() {
+        if self.entry_history(list, buyer).is_none() {
             let mut versions = ValueHistory::default();
             versions.push(0, None);
             self.entries.push((list.clone(), buyer.clone(), versions));
@@ -48,11 +48,15 @@ impl WaitingListHistory {
             versions.push(index, state.buyer_entry(list, buyer).ok().map(without_queue));
         }
         for view in groups.filter_map(|group| state.group_waiting_lists(group).ok()) {
-            self.groups.entry(view.group.clone()).or_default().push(index, without_slot_time(view));
+            self.groups.entry(view.group.clone()).or_default().push(index, without_mean_slot_duration(view));
         }
     }
 
-    fn versions(&self, list: &WaitingListName, buyer: &BuyerId) -> Option<&ValueHistory<Option<EntryView>>> {
+    fn entry_history(
+        &self,
+        list: &WaitingListName,
+        buyer: &BuyerId,
+    ) -> Option<&ValueHistory<Option<EntryView>>> {
         self.entries.iter().find(|entry| (&entry.1, &entry.0) == (buyer, list)).map(|entry| &entry.2)
     }
 
@@ -61,7 +65,7 @@ impl WaitingListHistory {
     /// not checked.
     pub(in crate::check) fn first_match(&self, record: &OpRecord, from: u64, to: u64) -> Option<Option<u64>> {
         let find = |list: &WaitingListName, buyer, predicate: &dyn Fn(&Option<EntryView>) -> bool| {
-            Some(match self.versions(list, buyer) {
+            Some(match self.entry_history(list, buyer) {
                 Some(versions) => versions.first_match(from, to, predicate),
                 None => predicate(&None).then_some(from),
             })
@@ -83,7 +87,7 @@ impl WaitingListHistory {
         match (&record.op, record.response()) {
             (ShardOp::Query(Query::Entry(list, buyer)), _) => find_observed(list, buyer),
             (ShardOp::Query(Query::WaitingLists(group)), Some(ShardResponse::WaitingLists(view))) => {
-                let observed = without_slot_time(WaitingListsView::clone(view));
+                let observed = without_mean_slot_duration(WaitingListsView::clone(view));
                 Some(
                     self.groups
                         .get(group)
@@ -102,7 +106,7 @@ impl WaitingListHistory {
                 (_, None) => None,
             },
             (op, _) if record.refusal() == Some(&Refusal::NotAdmitted(SaleModeKind::Queue)) => {
-                let reserve = reserve_of_op(op)?;
+                let reserve = reservation_request_of_op(op)?;
                 let is_not_admitted = |place: &Option<EntryView>| {
                     place.as_ref().is_none_or(|place| place.status != EntryStatus::Admitted)
                 };
@@ -126,7 +130,7 @@ fn without_queue(entry: EntryView) -> EntryView {
 }
 
 /// Clears the queue's `mean_slot_duration` before views are compared, because it changes with every batch.
-fn without_slot_time(mut view: WaitingListsView) -> WaitingListsView {
+fn without_mean_slot_duration(mut view: WaitingListsView) -> WaitingListsView {
     view.queue.iter_mut().for_each(|queue| queue.mean_slot_duration = DurationMillis(0));
     view
 }

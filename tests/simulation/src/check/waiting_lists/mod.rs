@@ -29,7 +29,7 @@ use self::model::WaitingListModel;
 pub(crate) struct WaitingListCheck {
     /// A copy of the shard. It applies one command at a time, so that each event can be attributed to its
     /// command.
-    state: Shard,
+    shard_copy: Shard,
     model: WaitingListModel,
     pub(super) history: WaitingListHistory,
 }
@@ -37,7 +37,7 @@ pub(crate) struct WaitingListCheck {
 impl WaitingListCheck {
     pub(super) fn new(shard: ShardId, beacon: LocalBeacon) -> WaitingListCheck {
         WaitingListCheck {
-            state: Shard::new(shard),
+            shard_copy: Shard::new(shard),
             model: WaitingListModel::new(beacon),
             history: WaitingListHistory::default(),
         }
@@ -48,7 +48,7 @@ impl WaitingListCheck {
     pub(super) fn on_batch(&mut self, index: u64, batch: &Batch) -> Result<Vec<&'static str>, String> {
         // The first iteration has no proposal. It only advances the shard's clock.
         for proposal in [None].into_iter().chain(batch.proposals.iter().map(Some)) {
-            let (outcome, events) = apply_one_proposal(&mut self.state, batch, proposal);
+            let (outcome, events) = apply_one_proposal(&mut self.shard_copy, batch, proposal);
             let command = match (proposal.map(|proposal| &proposal.command), &outcome) {
                 (Some(Command::WaitingList(command)), Some(Outcome::Done(done))) => Some((&**command, done)),
                 (Some(_), _) if events.is_empty() => continue,
@@ -57,20 +57,20 @@ impl WaitingListCheck {
             if command.is_some() && batch.state_machine_version == INITIAL_STATE_MACHINE_VERSION {
                 return Err(format!("{command:?} was applied under the initial rules version"));
             }
-            let checked = self.model.on_step(index, command, &events, &self.state);
+            let checked = self.model.on_step(index, command, &events, &self.shard_copy);
             checked.map_err(|reason| format!("{reason}, after {command:?}"))?;
             self.history.commands.extend(command.map(|(command, _)| (index, command.clone())));
             for (name, list) in self.model.groups.values_mut().flat_map(GroupModel::lists) {
                 list.entries.keys().for_each(|buyer| self.history.track(&name, buyer));
             }
-            self.history.record(index, &self.state, self.model.groups.keys());
+            self.history.record(index, &self.shard_copy, self.model.groups.keys());
         }
-        Ok(std::mem::take(&mut self.model.counters))
+        Ok(std::mem::take(&mut self.model.coverage_counter_names))
     }
 
     /// Returns whether every draw is over, and no queue or waitlist has anything more to do.
     pub(super) fn is_idle(&self) -> bool {
-        self.model.groups.values().all(|group| group.is_idle(&self.state))
+        self.model.groups.values().all(|group| group.is_idle(&self.shard_copy))
     }
 }
 

@@ -18,9 +18,9 @@ pub(super) struct WaitingListModel {
     pub(super) groups: BTreeMap<GroupId, GroupModel>,
     /// The latest state of each reservation.
     reservations: BTreeMap<ReservationId, ReservationView>,
-    buyer_units: BuyerLimitCheck,
+    buyer_limit_check: BuyerLimitCheck,
     /// The names of the test coverage counters to increment for the current batch of commands.
-    pub(super) counters: Vec<&'static str>,
+    pub(super) coverage_counter_names: Vec<&'static str>,
 }
 
 impl WaitingListModel {
@@ -29,8 +29,8 @@ impl WaitingListModel {
             beacon,
             groups: BTreeMap::new(),
             reservations: BTreeMap::new(),
-            buyer_units: BuyerLimitCheck::default(),
-            counters: Vec::new(),
+            buyer_limit_check: BuyerLimitCheck::default(),
+            coverage_counter_names: Vec::new(),
         }
     }
 
@@ -42,18 +42,19 @@ impl WaitingListModel {
     /// them. `command` is set only for a successful [`WaitingListCommand`].
     pub(super) fn on_step(
         &mut self,
-        index: u64,
+        log_index: u64,
         command: Option<(&WaitingListCommand, &CommandSuccess)>,
         events: &[Event],
         state: &Shard,
     ) -> Result<(), String> {
-        self.counters.extend(self.groups.values_mut().flat_map(|group| group.on_time_advanced(state)));
-        if let Some((command, done)) = command {
-            let id = group_of_command(command, done, state).ok_or("the command names no group")?;
+        self.coverage_counter_names
+            .extend(self.groups.values_mut().flat_map(|group| group.on_time_advanced(state)));
+        if let Some((command, success)) = command {
+            let id = group_of_command(command, success, state).ok_or("the command names no group")?;
             let group = self.groups.get_mut(&id).ok_or("the group has no products")?;
             group.on_command(command, state, &self.beacon)?;
         }
-        events.iter().for_each(|event| self.buyer_units.on_event(index, event));
+        events.iter().for_each(|event| self.buyer_limit_check.on_event(log_index, event));
         self.end_entries_over_limit(state);
         for (position, event) in events.iter().enumerate() {
             match &event.payload {
@@ -61,8 +62,8 @@ impl WaitingListModel {
                     self.group(group_of(&view.id)).waitlists.entry(view.id.clone()).or_default();
                 }
                 EventPayload::Reservation(view) => self.on_reservation(view, &events[position..])?,
-                EventPayload::WaitingList(access) => {
-                    self.on_waiting_list_event(access, &events[position..], state)?
+                EventPayload::WaitingList(list_event) => {
+                    self.on_waiting_list_event(list_event, &events[position..], state)?
                 }
                 EventPayload::Erasure(buyer) => {
                     let lists = self.groups.values_mut().flat_map(GroupModel::lists);
@@ -83,7 +84,8 @@ impl WaitingListModel {
                     && entry_status_in_shard(state, &WaitingListName::Waitlist(product.clone()), buyer)
                         == Some(EntryStatus::LimitReached);
                 let exceeds_limit = || {
-                    let units = self.buyer_units.units_of(product, buyer).and_then(|units| units.latest());
+                    let units =
+                        self.buyer_limit_check.units_of(product, buyer).and_then(|units| units.latest());
                     let total_units = units.unwrap_or(&0) + entry.quantity();
                     state.product(product).is_some_and(|view| total_units > view.terms.max_per_buyer.into())
                 };
@@ -141,14 +143,14 @@ impl WaitingListModel {
         // An offer creates a reservation. If the product needs no payment, that reservation has already
         // become an order.
         hold.iter().for_each(|hold| group.on_reservation_ended(hold));
-        self.counters.push(counter);
+        self.coverage_counter_names.push(counter);
         Ok(())
     }
 }
 
 fn waiting_list_events(events: &[Event]) -> impl Iterator<Item = &WaitingListEvent> {
     events.iter().filter_map(|event| match &event.payload {
-        EventPayload::WaitingList(access) => Some(&**access),
+        EventPayload::WaitingList(list_event) => Some(&**list_event),
         _ => None,
     })
 }
@@ -160,8 +162,12 @@ fn group_of_list(list: &WaitingListName) -> GroupId {
     }
 }
 
-fn group_of_command(command: &WaitingListCommand, done: &CommandSuccess, state: &Shard) -> Option<GroupId> {
-    match (command, done) {
+fn group_of_command(
+    command: &WaitingListCommand,
+    success: &CommandSuccess,
+    state: &Shard,
+) -> Option<GroupId> {
+    match (command, success) {
         (_, CommandSuccess::WaitingLists(view)) => Some(view.group.clone()),
         (WaitingListCommand::Join(_, request), _) => Some(group_of_list(&list_name_of(request))),
         (WaitingListCommand::Leave(_, list), _) => Some(group_of_list(list)),

@@ -42,12 +42,15 @@ impl QueueModel {
         settings.paused = patch.paused.unwrap_or(settings.paused);
     }
 
-    /// Gives the buyer a place, unless they have one that has not expired. `number` gives the order of
+    /// Gives the buyer a place, unless they have one that has not expired. `arrival_number` gives the order of
     /// arrival.
-    pub(super) fn join(&mut self, buyer: &BuyerId, now: UnixMillis, number: u64) {
+    pub(super) fn join(&mut self, buyer: &BuyerId, now: UnixMillis, arrival_number: u64) {
         if matches!(self.places.status_of(buyer), None | Some(EntryStatus::Expired)) {
-            let rank =
-                if self.is_before_opening(now) { EntryRank::Random } else { EntryRank::InOrder(number) };
+            let rank = if self.is_before_opening(now) {
+                EntryRank::Random
+            } else {
+                EntryRank::InOrder(arrival_number)
+            };
             self.places.entries.insert(buyer.clone(), ExpectedEntry::waiting(rank, now, None));
         }
     }
@@ -65,7 +68,7 @@ impl QueueModel {
         buyer: &BuyerId,
         until: Option<UnixMillis>,
         now: UnixMillis,
-        number: u64,
+        arrival_number: u64,
     ) {
         let starts_at = self.settings.opens_at.unwrap_or(now).max(now);
         let mut expires_at = until.or(Some(starts_at.after(self.settings.admission_duration)));
@@ -74,7 +77,7 @@ impl QueueModel {
         } else {
             self.awaiting_admission_event.push(buyer.clone());
         }
-        let place = ExpectedEntry::waiting(EntryRank::Presale(number), now, None);
+        let place = ExpectedEntry::waiting(EntryRank::Presale(arrival_number), now, None);
         self.places
             .entries
             .insert(buyer.clone(), ExpectedEntry { status: EntryStatus::Admitted, expires_at, ..place });
@@ -86,11 +89,11 @@ impl QueueModel {
             return Ok(self.places.entries[buyer].rank);
         }
         let admitted = self.places.entries_with_status(EntryStatus::Admitted);
-        let active = admitted.filter(|(_, place)| !matches!(place.rank, EntryRank::Presale(_))).count();
+        let active_count = admitted.filter(|(_, place)| !matches!(place.rank, EntryRank::Presale(_))).count();
         let is_closed = self.settings.paused || self.is_before_opening(now);
-        if is_closed || active >= self.settings.max_active as usize {
+        if is_closed || active_count >= self.settings.max_active as usize {
             return Err(format!(
-                "{buyer} was admitted at {now:?} with {active} slots in use: {:?}",
+                "{buyer} was admitted at {now:?} with {active_count} slots in use: {:?}",
                 self.settings
             ));
         }
@@ -117,15 +120,15 @@ impl QueueModel {
         let due = places
             .filter(|(_, place)| place.status == EntryStatus::Admitted && place.expires_at <= Some(now));
         let end = |(buyer, place): (&BuyerId, &mut ExpectedEntry)| {
-            let counter;
-            (place.status, counter) = if is_done(buyer) {
+            let outcome_label;
+            (place.status, outcome_label) = if is_done(buyer) {
                 (EntryStatus::Done, "admissions ended with a hold")
             } else if !matches!(place.rank, EntryRank::Presale(_)) && awaits_stock() {
                 (EntryStatus::Waiting, "admissions ended without stock")
             } else {
                 (EntryStatus::Expired, "no-shows")
             };
-            counter
+            outcome_label
         };
         due.map(end).collect()
     }

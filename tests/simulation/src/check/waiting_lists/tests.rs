@@ -50,7 +50,7 @@ fn queue_name() -> WaitingListName {
 struct SaleFixture {
     check: WaitingListCheck,
     now: u64,
-    index: u64,
+    log_index: u64,
 }
 
 impl SaleFixture {
@@ -59,7 +59,8 @@ impl SaleFixture {
         (put.terms.stock, put.terms.opens_at, put.terms.payment_mode) =
             (2, UnixMillis(100), PaymentMode::External);
         let details = ProductDetails { has_waitlist: true, ..ProductDetails::default() };
-        let mut sale = SaleFixture { check: WaitingListCheck::new(ShardId(0), beacon()), now: 1, index: 0 };
+        let mut sale =
+            SaleFixture { check: WaitingListCheck::new(ShardId(0), beacon()), now: 1, log_index: 0 };
         sale.run(Command::InitShard(InitShard { secret: [7; 16] }));
         sale.run(Command::UpgradeStateMachine(UpgradeStateMachine { version: MAX_STATE_MACHINE_VERSION }));
         sale.run(Command::SaveProduct(Box::new(SaveProduct { put, details, paused: None })));
@@ -98,7 +99,7 @@ impl SaleFixture {
     }
 
     fn queue_id(&self) -> u32 {
-        match self.check.state.waiting_list_tasks()[..] {
+        match self.check.shard_copy.waiting_list_tasks()[..] {
             [engine::waiting_lists::WaitingListTask::Shuffle { queue, .. }] => queue,
             _ => panic!("the queue does not wait for its shuffle"),
         }
@@ -107,15 +108,15 @@ impl SaleFixture {
     fn batch(&self, proposals: Vec<Proposal>) -> Batch {
         Batch {
             now: UnixMillis(self.now),
-            state_machine_version: self.check.state.state_machine_version(),
+            state_machine_version: self.check.shard_copy.state_machine_version(),
             proposals,
         }
     }
 
     fn run(&mut self, command: Command) {
-        self.index += 1;
+        self.log_index += 1;
         let batch = self.batch(vec![Proposal::new(command)]);
-        self.check.on_batch(self.index, &batch).expect("the real shard passes");
+        self.check.on_batch(self.log_index, &batch).expect("the real shard passes");
     }
 
     /// Applies `command` to the shard but not to the checker's model of the expected state. Returns the
@@ -123,12 +124,12 @@ impl SaleFixture {
     fn apply_bypassing_model(&mut self, command: Option<WaitingListCommand>) -> Vec<Event> {
         let (batch, proposal) =
             (self.batch(Vec::new()), command.map(waiting_list_command).map(Proposal::new));
-        apply_one_proposal(&mut self.check.state, &batch, proposal.as_ref()).1
+        apply_one_proposal(&mut self.check.shard_copy, &batch, proposal.as_ref()).1
     }
 
     #[track_caller]
     fn assert_violation(&mut self, events: &[Event], expected: &str) {
-        let result = self.check.model.on_step(self.index, None, events, &self.check.state);
+        let result = self.check.model.on_step(self.log_index, None, events, &self.check.shard_copy);
         assert!(result.as_ref().is_err_and(|reason| reason.contains(expected)), "{result:?}");
     }
 }
@@ -137,7 +138,7 @@ impl SaleFixture {
 fn with_buyer_replaced(mut events: Vec<Event>, buyer: &str) -> Vec<Event> {
     for event in &mut events {
         match &mut event.payload {
-            EventPayload::WaitingList(access) => access.buyer = parse_id(buyer),
+            EventPayload::WaitingList(list_event) => list_event.buyer = parse_id(buyer),
             EventPayload::Reservation(view) => view.buyer = parse_id(buyer),
             _ => {}
         }
@@ -154,7 +155,7 @@ fn sale_with_next_admission() -> (SaleFixture, Vec<Event>) {
 }
 
 #[test]
-fn detects_overtaken_and_duplicated_places() {
+fn detects_out_of_order_and_repeated_queue_admissions() {
     let (mut sale, events) = sale_with_next_admission();
     sale.assert_violation(&with_buyer_replaced(events, "cat"), "overtook bob");
     let (mut sale, events) = sale_with_next_admission();
@@ -170,7 +171,7 @@ fn detects_admission_without_a_free_slot() {
 }
 
 #[test]
-fn detects_lost_and_invented_places() {
+fn detects_missing_and_unexpected_queue_entries() {
     let mut sale = SaleFixture::with_queue();
     sale.apply_bypassing_model(Some(WaitingListCommand::Leave(parse_id("cat"), queue_name())));
     sale.assert_violation(&[], "for cat, found None");
@@ -199,16 +200,19 @@ fn detects_overtaken_waitlist_entry() {
 }
 
 #[test]
-fn detects_results_that_no_state_in_the_interval_explains() {
+fn detects_response_that_matches_no_state_in_the_log_range() {
     // In this fixture, Bob joins at log index 6, and Ann is admitted at log index 8.
     let sale = SaleFixture::with_queue();
     let first_match = |op, result, from, to| {
-        sale.check.history.first_match(&OpRecord::completed(op, ClientResult::Definite(result)), from, to)
+        sale.check.history.first_match(&OpRecord::completed(op, ClientResult::Answered(result)), from, to)
     };
     let read = |buyer| ShardOp::Query(Query::Entry(queue_name(), parse_id(buyer)));
     let place_of = |buyer| {
-        let place =
-            sale.check.state.buyer_entry(&queue_name(), &parse_id(buyer)).expect("the buyer has a place");
+        let place = sale
+            .check
+            .shard_copy
+            .buyer_entry(&queue_name(), &parse_id(buyer))
+            .expect("the buyer has a place");
         CommandResult::Done { response: ShardResponse::Entry(Box::new(place)), replayed: false }
     };
     let not_found = || CommandResult::Refused(Refusal::NotFound);

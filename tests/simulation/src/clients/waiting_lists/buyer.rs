@@ -14,7 +14,7 @@ use super::{SaleKind, WaitingListSale, buyer_id, into_response};
 use crate::clients::buyer::Buyer;
 use crate::clients::catalog::SimProduct;
 use crate::clients::client::{SimClient, into_reservation};
-use crate::clients::editor;
+use crate::clients::hold_editor;
 
 /// Percentage of turns to buy (queue admissions, waitlist offers and draw wins) that the buyer ignores.
 const NO_SHOW_PERCENT: u64 = 25;
@@ -59,8 +59,8 @@ impl PurchaseAttempt<'_> {
     async fn use_queue(&self) {
         let list = WaitingListName::Queue(self.sale.group.clone());
         let joined = self.join(|| JoinRequest::Queue(self.sale.group.clone())).await;
-        let Some(place) = self.poll_while_waiting(&list, joined).await else { return };
-        match place.status {
+        let Some(queue_entry) = self.poll_while_waiting(&list, joined).await else { return };
+        match queue_entry.status {
             EntryStatus::Admitted if self.client.rng.percent_chance(NO_SHOW_PERCENT) => {
                 self.client.sleep_random_ms(1_000, 3_000).await;
             }
@@ -153,7 +153,7 @@ impl PurchaseAttempt<'_> {
             return;
         }
         if self.client.rng.percent_chance(30) {
-            *hold = editor::edit_hold(self.client, &hold).await;
+            *hold = hold_editor::edit_hold(self.client, &hold).await;
         }
         let product = self.sale.products.iter().find(|product| product.id == hold.product);
         self.buyer

@@ -13,8 +13,8 @@ use node::shard::request::ShardOp;
 
 use super::catalog::{SimProduct, random_product};
 use super::client::SimClient;
-use crate::beacon::SimBeacon;
 use crate::machine::ClientResult;
+use crate::randomness_beacon::SimBeacon;
 use crate::rng::SimRng;
 
 pub(super) const BUYERS_PER_SALE: u64 = 7;
@@ -39,16 +39,17 @@ pub(crate) struct WaitingListSale {
 
 impl WaitingListSale {
     /// Generates one sale of each kind.
-    pub(crate) fn random(
+    pub(crate) fn random_of_each_kind(
         rng: &SimRng,
-        shards: u16,
+        shard_count: u16,
         has_provider: bool,
         beacon: &Arc<SimBeacon>,
     ) -> [WaitingListSale; 3] {
         let kinds = [(SaleKind::Queue, "queued"), (SaleKind::Waitlist, "awaited"), (SaleKind::Draw, "drawn")];
         kinds.map(|(kind, group)| {
             let product = |number| {
-                let mut product = random_product(&format!("{group}.{number}"), rng, shards, has_provider);
+                let mut product =
+                    random_product(&format!("{group}.{number}"), rng, shard_count, has_provider);
                 let terms = &mut product.put_command.terms;
                 (terms.stock, terms.hold_duration) =
                     (rng.in_range(2..=6), DurationMillis(rng.in_range(1_500..=4_000)));
@@ -74,7 +75,7 @@ impl WaitingListSale {
     /// Sends `query` once. Returns `None` if the request failed or timed out.
     async fn query(&self, client: &SimClient, query: Query) -> Option<CommandResult> {
         match client.send(self.shard, &ShardOp::Query(query)).await {
-            ClientResult::Definite(result) => Some(result),
+            ClientResult::Answered(result) => Some(result),
             _ => None,
         }
     }

@@ -14,9 +14,9 @@ use serde::Deserialize;
 use uuid::Uuid;
 
 /// Approximate size of axum's status line and headers.
-pub(super) const HEADER_BYTES: usize = 127;
+pub(super) const RESPONSE_HEADER_BYTES: usize = 127;
 /// Retry policy for connecting to a database that has just been started.
-const CONNECT_TRIES: u32 = 1_000;
+const CONNECT_ATTEMPTS_MAX: u32 = 1_000;
 const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// The body of a reservation request.
@@ -64,7 +64,7 @@ impl ReserveRequest {
             db_result,
             &self.buyer,
             self.quantity,
-            response_bytes.saturating_sub(HEADER_BYTES),
+            response_bytes.saturating_sub(RESPONSE_HEADER_BYTES),
         );
         (StatusCode::CREATED, [(header::CONTENT_TYPE, "application/json")], body).into_response()
     }
@@ -88,7 +88,7 @@ pub(super) fn reservation_router<T: 'static>(handler: impl Handler<T, ()>) -> Ro
 
 /// Connects to a database, retrying while it starts up.
 pub(super) async fn connect_with_retry<T, E: std::fmt::Debug>(connect: impl AsyncFn() -> Result<T, E>) -> T {
-    for _ in 1..CONNECT_TRIES {
+    for _ in 1..CONNECT_ATTEMPTS_MAX {
         if let Ok(connection) = connect().await {
             return connection;
         }

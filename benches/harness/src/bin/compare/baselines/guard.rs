@@ -14,7 +14,7 @@ use axum::middleware::map_request;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use governor::{DefaultDirectRateLimiter, DefaultKeyedRateLimiter, Quota, RateLimiter};
-use harness::{AUDIENCE, ISSUER};
+use harness::{JWT_AUDIENCE, JWT_ISSUER};
 use ring::signature::{ECDSA_P256_SHA256_FIXED, UnparsedPublicKey};
 use serde::Deserialize;
 use serde_json::Value;
@@ -37,7 +37,7 @@ pub(super) struct GuardedRouter {
 
 struct RequestGuard {
     jwt_key: Option<UnparsedPublicKey<Vec<u8>>>,
-    limits: Option<Arc<RateLimiters>>,
+    rate_limiters: Option<Arc<RateLimiters>>,
 }
 
 struct RateLimiters {
@@ -67,9 +67,9 @@ struct Claims<'a> {
 /// Puts the checks that `options` enable in front of `router`.
 pub(super) fn add_guard(mut router: Router, options: &GuardOptions) -> GuardedRouter {
     if options.limits || options.key_file.is_some() {
-        let (jwt_key, limits) =
+        let (jwt_key, rate_limiters) =
             (options.key_file.as_deref().map(read_key), options.limits.then(RateLimiters::start));
-        let guard = Arc::new(RequestGuard { jwt_key, limits });
+        let guard = Arc::new(RequestGuard { jwt_key, rate_limiters });
         router = router.layer(map_request(move |mut request: Request| {
             std::future::ready(guard.admit(&mut request).map(|()| request))
         }));
@@ -81,7 +81,7 @@ impl RequestGuard {
     /// Checks a request, and sets its `Buyer-Id` to the subject of its JWT.
     fn admit(&self, request: &mut Request) -> Result<(), StatusCode> {
         let within_limit = |is_allowed: bool| is_allowed.then_some(()).ok_or(StatusCode::TOO_MANY_REQUESTS);
-        if let Some(limits) = &self.limits {
+        if let Some(limits) = &self.rate_limiters {
             let ConnectInfo(address) = request.extensions().get::<ConnectInfo<SocketAddr>>().unwrap();
             within_limit(limits.per_ip.allows(&address.ip()) && limits.global.check().is_ok())?;
         }
@@ -89,7 +89,7 @@ impl RequestGuard {
             let buyer = verified_buyer(key, request).ok_or(StatusCode::UNAUTHORIZED)?;
             request.headers_mut().insert("buyer-id", buyer);
         }
-        if let Some(limits) = &self.limits {
+        if let Some(limits) = &self.rate_limiters {
             let buyer = request.headers().get("buyer-id").ok_or(StatusCode::BAD_REQUEST)?;
             within_limit(limits.per_buyer.allows(&buyer.as_bytes().to_vec()))?;
         }
@@ -114,7 +114,7 @@ fn verified_buyer(key: &UnparsedPublicKey<Vec<u8>>, request: &Request) -> Option
     let TokenHeader { alg } = serde_json::from_slice(&header).ok()?;
     let Claims { iss, aud, sub, exp } = serde_json::from_slice(&claims).ok()?;
     let now = SystemTime::UNIX_EPOCH.elapsed().ok()?.as_secs();
-    let is_valid = alg == "ES256" && iss == ISSUER && aud == AUDIENCE && now < exp;
+    let is_valid = alg == "ES256" && iss == JWT_ISSUER && aud == JWT_AUDIENCE && now < exp;
     HeaderValue::from_str(sub).ok().filter(|_| is_valid)
 }
 

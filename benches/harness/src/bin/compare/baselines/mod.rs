@@ -1,6 +1,6 @@
 //! Baseline servers that the benchmark compares flashsale with. The benchmark runs each as a child process.
 
-mod bare;
+mod bare_axum;
 mod frontend;
 mod guard;
 mod listener;
@@ -11,7 +11,7 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
-use harness::ServerProcess;
+use harness::RunningServer;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// An alternative implementation of the reservation endpoint.
@@ -61,11 +61,11 @@ impl Baseline {
     }
 
     /// Starts the server. Returns `None` if its database is not available on this machine.
-    pub(crate) fn start(self, response_bytes: usize, guard: &GuardOptions) -> Option<ServerProcess> {
+    pub(crate) fn start(self, response_bytes: usize, guard: &GuardOptions) -> Option<RunningServer> {
         let database = match self {
             Baseline::Bare => None,
             Baseline::Redis => Some(redis::start()?),
-            Baseline::Postgres => Some(postgres::start()?),
+            Baseline::Postgres => Some(postgres::start_database()?),
         };
         let database_dir = database.as_ref().map(|database| database.dir.path().to_owned());
         let (name, bytes) = (self.to_possible_value().unwrap(), response_bytes.to_string());
@@ -78,7 +78,7 @@ impl Baseline {
             arguments.extend(path.iter().flat_map(|path| [OsStr::new(flag), path.as_os_str()]));
         }
         arguments.extend(guard.limits.then_some(OsStr::new("--limits")));
-        Some(ServerProcess::spawn_self(&arguments, database))
+        Some(RunningServer::spawn_self(&arguments, database))
     }
 }
 
@@ -93,7 +93,7 @@ pub(crate) fn serve(options: &ServeOptions) {
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let mut terminate = signal(SignalKind::terminate()).unwrap();
         let app = match options.baseline {
-            Baseline::Bare => bare::router(bytes),
+            Baseline::Bare => bare_axum::router(bytes),
             Baseline::Redis => redis::router(database_dir, bytes).await,
             Baseline::Postgres => postgres::router(database_dir, bytes).await,
         };

@@ -18,13 +18,13 @@ use super::frontend::{self, ReserveRequest};
 const DEBIAN_INSTALL_DIR: &str = "/usr/lib/postgresql";
 /// The number of database connections. More do not help, because requests for one product serialize on its
 /// row lock.
-const CONNECTIONS: usize = 16;
+const CONNECTION_COUNT: usize = 16;
 
 /// Starts a private PostgreSQL server. Returns `None` if PostgreSQL is not installed or `initdb` fails.
-pub(super) fn start() -> Option<DatabaseProcess> {
+pub(super) fn start_database() -> Option<DatabaseProcess> {
     let dir = tempfile::tempdir().unwrap();
-    let data = dir.path().join("data");
-    let program = |name: &str| {
+    let data_dir = dir.path().join("data");
+    let command_for = |name: &str| {
         let mut command = Command::new(find_program(name));
         command.stdout(Stdio::null()).stderr(Stdio::null()).current_dir(dir.path());
         if let Some((user, group)) = unprivileged_user() {
@@ -33,13 +33,15 @@ pub(super) fn start() -> Option<DatabaseProcess> {
         }
         command
     };
-    let initdb_status =
-        program("initdb").args(["--username", "bench", "--auth", "trust", "--pgdata"]).arg(&data).status();
+    let initdb_status = command_for("initdb")
+        .args(["--username", "bench", "--auth", "trust", "--pgdata"])
+        .arg(&data_dir)
+        .status();
     if !initdb_status.ok()?.success() {
         return None;
     }
-    let mut server = program("postgres");
-    server.args(["-c", "listen_addresses=", "-k"]).arg(dir.path()).arg("-D").arg(&data);
+    let mut server = command_for("postgres");
+    server.args(["-c", "listen_addresses=", "-k"]).arg(dir.path()).arg("-D").arg(&data_dir);
     let child = server.spawn().unwrap();
     Some(DatabaseProcess { child, dir })
 }
@@ -77,19 +79,19 @@ pub(super) async fn router(dir: &Path, response_bytes: usize) -> Router {
     };
     frontend::connect_with_retry(connect).await.batch_execute(include_str!("postgres.sql")).await.unwrap();
     let mut connections = Vec::new();
-    for _ in 0..CONNECTIONS {
+    for _ in 0..CONNECTION_COUNT {
         let client = connect().await.unwrap();
         let reserve_statement = client.prepare("SELECT reserve($1, $2, 'sample', $3, $4)").await.unwrap();
         connections.push(Connection { client, reserve_statement });
     }
     let (connections, next_connection) = (Arc::new(connections), Arc::new(AtomicUsize::new(0)));
-    frontend::reservation_router(async move |attempt: ReserveRequest| {
+    frontend::reservation_router(async move |request: ReserveRequest| {
         let Connection { client, reserve_statement } =
-            &connections[next_connection.fetch_add(1, Ordering::Relaxed) % CONNECTIONS];
-        let ReserveRequest { buyer, idempotency_key, quantity, hold_id } = &attempt;
+            &connections[next_connection.fetch_add(1, Ordering::Relaxed) % CONNECTION_COUNT];
+        let ReserveRequest { buyer, idempotency_key, quantity, hold_id } = &request;
         let quantity = i32::try_from(*quantity).unwrap();
         let row =
             client.query_one(reserve_statement, &[hold_id, buyer, &quantity, idempotency_key]).await.unwrap();
-        attempt.response(row.get(0), response_bytes)
+        request.response(row.get(0), response_bytes)
     })
 }

@@ -17,13 +17,13 @@ use redis::{AsyncConnectionConfig, Client, Cmd, Script};
 use serde::Deserialize;
 use uuid::Uuid;
 
-use super::frontend::{self, HEADER_BYTES, ReserveRequest};
+use super::frontend::{self, RESPONSE_HEADER_BYTES, ReserveRequest};
 
 const SOCKET_FILE: &str = "redis.sock";
 /// More stock than a run can reserve.
 const AMPLE_STOCK: u32 = 1_000_000_000;
 /// This and `CALL_BYTES` are the capacity to preallocate for one call of the Lua script.
-const CALL_ARGUMENTS: usize = 11;
+const CALL_ARGUMENT_COUNT: usize = 11;
 const CALL_BYTES: usize = 256;
 
 struct RedisStore {
@@ -34,11 +34,11 @@ struct RedisStore {
 #[derive(Deserialize)]
 struct BatchRequestBody<'a> {
     #[serde(borrow)]
-    attempts: Vec<BatchAttempt<'a>>,
+    attempts: Vec<BatchedReservation<'a>>,
 }
 
 #[derive(Deserialize)]
-struct BatchAttempt<'a> {
+struct BatchedReservation<'a> {
     #[serde(borrow)]
     product_id: Cow<'a, str>,
     #[serde(borrow)]
@@ -69,19 +69,19 @@ pub(super) async fn router(dir: &Path, response_bytes: usize) -> Router {
     let script_hash = Script::new(include_str!("redis.lua")).load_async(&mut connection).await.unwrap();
     let store = Arc::new(RedisStore { connection, script_hash });
     let batch_store = Arc::clone(&store);
-    let single = async move |attempt: ReserveRequest| {
-        let ReserveRequest { buyer, idempotency_key, quantity, hold_id } = &attempt;
+    let reserve_handler = async move |request: ReserveRequest| {
+        let ReserveRequest { buyer, idempotency_key, quantity, hold_id } = &request;
         let call = store.reserve_command("sample", buyer, idempotency_key, *quantity, hold_id);
         let db_result: String = call.query_async(&mut store.connection.clone()).await.unwrap();
-        attempt.response(&db_result, response_bytes)
+        request.response(&db_result, response_bytes)
     };
-    let batch = async move |body: Bytes| batch_store.reserve_batch(&body, response_bytes).await;
-    frontend::reservation_router(single).route("/v1/reservations/batch", post(batch))
+    let batch_handler = async move |body: Bytes| batch_store.reserve_batch(&body, response_bytes).await;
+    frontend::reservation_router(reserve_handler).route("/v1/reservations/batch", post(batch_handler))
 }
 
 impl RedisStore {
     fn reserve_command(&self, product: &str, buyer: &str, key: &str, quantity: u32, id: &str) -> Cmd {
-        let mut call = Cmd::with_capacity(CALL_ARGUMENTS, CALL_BYTES);
+        let mut call = Cmd::with_capacity(CALL_ARGUMENT_COUNT, CALL_BYTES);
         call.arg("EVALSHA").arg(&self.script_hash).arg(5);
         call.arg(format!("answer:{buyer}:{key}")).arg(format!("bought:{product}:{buyer}"));
         call.arg(format!("free:{product}")).arg(format!("hold:{id}")).arg("ends");
@@ -95,7 +95,7 @@ impl RedisStore {
             return StatusCode::BAD_REQUEST.into_response();
         };
         let mut pipeline = redis::pipe();
-        for BatchAttempt { product_id, buyer_id, idempotency_key, quantity } in &attempts {
+        for BatchedReservation { product_id, buyer_id, idempotency_key, quantity } in &attempts {
             let id = Uuid::now_v7().to_string();
             pipeline.add_command(self.reserve_command(product_id, buyer_id, idempotency_key, *quantity, &id));
         }
@@ -107,7 +107,8 @@ impl RedisStore {
                 body.push(',');
             }
             if Uuid::try_parse(db_result).is_ok() {
-                let padded_len = response_bytes.saturating_sub(HEADER_BYTES) * (index + 1) / attempts.len();
+                let padded_len =
+                    response_bytes.saturating_sub(RESPONSE_HEADER_BYTES) * (index + 1) / attempts.len();
                 body.push_str(r#"{"status":201,"reservation":"#);
                 frontend::write_hold(&mut body, db_result, &attempt.buyer_id, attempt.quantity, padded_len);
             } else {

@@ -27,45 +27,46 @@ pub(crate) struct Options {
 
 pub(crate) fn run(options: &Options, binary: &Path) -> Report {
     let fixture = ClusterFixture::start(binary, options.run.quick.then_some(QUICK_CONNECTION_LIMIT), None);
-    let mut counts =
+    let mut connection_counts =
         CONNECTION_COUNTS.map(|count| if options.run.quick { count / QUICK_DIVISOR } else { count });
-    counts[2] = counts[2].min(fixture.clients_max);
-    let mut rounds: [Vec<OutcomeRates>; 3] = Default::default();
-    for round in 0..options.run.rounds() {
+    connection_counts[2] = connection_counts[2].min(fixture.clients_max);
+    let mut rates_per_count: [Vec<OutcomeRates>; 3] = Default::default();
+    for round in 0..options.run.round_count() {
         // Reverse the order in every other round, so that a gradual change in machine speed cancels out.
         for index in if round % 2 == 0 { [0, 1, 2] } else { [2, 1, 0] } {
-            let (rates, ()) = fixture.run_load(counts[index], options.run.round_duration(), || ());
-            eprintln!("{} connections: {:.0} refusals/s", counts[index], rates.refusals);
-            rounds[index].push(rates);
+            let (rates, ()) = fixture.run_load(connection_counts[index], options.run.round_duration(), || ());
+            eprintln!("{} connections: {:.0} refusals/s", connection_counts[index], rates.refusals);
+            rates_per_count[index].push(rates);
         }
     }
-    let [base, below_limit, above_limit, limit] = [counts[0], counts[1], counts[2], fixture.connections_max]
-        .map(|count| format_thousands(count as f64));
+    let [base, below_limit, above_limit, limit] =
+        [connection_counts[0], connection_counts[1], connection_counts[2], fixture.connections_max]
+            .map(|count| format_thousands(count as f64));
     let mut text = format!("Connection limit: {limit}\n\n{RATES_HEADER}\n{}|\n", "|---".repeat(6));
-    for (count, rates) in counts.iter().zip(&rounds) {
-        text += &format!("{}\n", format_rate_cells(*count, rates, &rounds[0]));
+    for (count, rates) in connection_counts.iter().zip(&rates_per_count) {
+        text += &format!("{}\n", format_rate_cells(*count, rates, &rates_per_count[0]));
     }
     let row = |measurement, rates: &[OutcomeRates], target| RatioRow {
         measurement,
-        figures: format_refusal_medians(rates, &rounds[0]),
-        ratio: ratio_min_median_max(rates, &rounds[0], |rates| rates.refusals),
+        figures: format_refusal_medians(rates, &rates_per_count[0]),
+        ratio: ratio_min_median_max(rates, &rates_per_count[0], |rates| rates.refusals),
         target,
     };
     let rows = vec![
         row(
             format!("Refusals/s at {below_limit} connections ÷ at {base}, default limits"),
-            &rounds[1],
+            &rates_per_count[1],
             "at least 0.9",
         ),
         row(
             format!("Refusals/s with {above_limit} clients for {limit} connections ÷ with {base}"),
-            &rounds[2],
+            &rates_per_count[2],
             "",
         ),
     ];
     Report {
         text,
-        json: json!({ "limit": fixture.connections_max, "clients": counts, "rounds": rounds }),
+        json: json!({ "limit": fixture.connections_max, "clients": connection_counts, "rounds": rates_per_count }),
         rows,
     }
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt, stream};
-use harness::{STATUS_REFUSED, ServerProcess, http_client, zero_padded_digits};
+use harness::{RunningServer, STATUS_REFUSED, http_client, zero_padded_digits};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::Serialize;
 use serde_json::json;
@@ -35,7 +35,7 @@ static NEXT_BUYER_NUMBER: AtomicU64 = AtomicU64::new(0);
 /// A cluster with its rate and connection limits enabled, and two products: `gone` (sold out) and `plenty`
 /// (in stock).
 pub(super) struct ClusterFixture {
-    server: ServerProcess,
+    server: RunningServer,
     pub(super) address: SocketAddr,
     pub(super) service_token: String,
     /// The connection limit in effect, which the open file limit can lower.
@@ -65,7 +65,7 @@ impl ClusterFixture {
     ) -> ClusterFixture {
         let hard_limit = getrlimit(Resource::Nofile).maximum;
         setrlimit(Resource::Nofile, Rlimit { current: hard_limit, maximum: hard_limit }).unwrap();
-        let fds = hard_limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap());
+        let fd_limit = hard_limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap());
         let limits =
             [("FLASHSALE__LIMITS__CONNECTIONS", connections), ("FLASHSALE__LIMITS__IN_FLIGHT", in_flight)];
         let limits: Vec<_> =
@@ -73,7 +73,7 @@ impl ClusterFixture {
         let settings: Vec<_> = limits.iter().map(|(name, value)| (*name, value.as_str())).collect();
         // `--limits` enables the cluster's limits. `start_cluster_with_flags` adds that flag itself if
         // `settings` contains a limit.
-        let server = ServerProcess::start_cluster_with_flags(
+        let server = RunningServer::start_cluster_with_flags(
             binary,
             if settings.is_empty() { &["--limits"] } else { &[] },
             &settings,
@@ -90,8 +90,8 @@ impl ClusterFixture {
             service_token: server.token("service"),
             connections_max: connections
                 .unwrap_or(DEFAULT_CONNECTION_LIMIT)
-                .min(fds.saturating_sub(NODE_RESERVED_FDS)),
-            clients_max: fds - OWN_RESERVED_FDS,
+                .min(fd_limit.saturating_sub(NODE_RESERVED_FDS)),
+            clients_max: fd_limit - OWN_RESERVED_FDS,
             server,
         }
     }
@@ -107,15 +107,18 @@ impl ClusterFixture {
         )
     }
 
-    /// Measures a crowd of `count` clients for `duration`. Runs `concurrent_work` on another thread from the
+    /// Measures a crowd of `client_count` clients for `duration`. Runs `concurrent_work` on another thread from the
     /// start of the measurement, and keeps up the load until `concurrent_work` returns.
     pub(super) fn run_load<T: Send + 'static>(
         &self,
-        count: usize,
+        client_count: usize,
         duration: Duration,
         concurrent_work: impl FnOnce() -> T + Send + 'static,
     ) -> (OutcomeRates, T) {
-        assert!(count <= self.clients_max, "{count} clients exceed the open file limit; raise `ulimit -Hn`");
+        assert!(
+            client_count <= self.clients_max,
+            "{client_count} clients exceed the open file limit; raise `ulimit -Hn`"
+        );
         self.server.wait_until_idle();
         let template = ReserveTemplate::new(self);
         let totals = Rc::new(Cell::new(OutcomeRates::default()));
@@ -127,8 +130,11 @@ impl ClusterFixture {
                 }
                 (client, template)
             };
-            let clients: Vec<_> =
-                stream::iter(0..count).map(connect).buffer_unordered(CONCURRENT_CONNECTS_MAX).collect().await;
+            let clients: Vec<_> = stream::iter(0..client_count)
+                .map(connect)
+                .buffer_unordered(CONCURRENT_CONNECTS_MAX)
+                .collect()
+                .await;
             for (client, template) in clients {
                 spawn_local(send_in_loop(client, template, Rc::clone(&totals)));
             }

@@ -25,7 +25,7 @@ const PAYMENT_INTERVAL: Duration = Duration::from_millis(100);
 /// A payment that takes longer, including the time to connect, counts as failed.
 const PAYMENT_TIMEOUT: Duration = Duration::from_secs(10);
 /// `--quick` divides the connection limit by this.
-const QUICK_DIVISOR: usize = 20;
+const QUICK_CONNECTION_LIMIT_DIVISOR: usize = 20;
 
 const RATES_HEADER: &str = "| Clients | Refusals/s | ÷ first row | Shed/s | Lost/s | Reconnects/s |";
 
@@ -56,15 +56,19 @@ struct ClientCountResults {
 }
 
 pub(crate) fn run(options: &Options, binary: &Path) -> Report {
-    let limit = if options.run.quick { options.limit.div_ceil(QUICK_DIVISOR) } else { options.limit };
-    let fixture = ClusterFixture::start(binary, Some(limit), options.in_flight);
+    let connection_limit = if options.run.quick {
+        options.limit.div_ceil(QUICK_CONNECTION_LIMIT_DIVISOR)
+    } else {
+        options.limit
+    };
+    let fixture = ClusterFixture::start(binary, Some(connection_limit), options.in_flight);
     let (address, duration) = (fixture.address, options.run.round_duration());
     let case = |percent| ClientCountResults {
         clients: fixture.connections_max * percent / 100,
         ..ClientCountResults::default()
     };
     let mut cases: Vec<ClientCountResults> = options.percent.iter().map(case).collect();
-    for _ in 0..options.run.rounds() {
+    for _ in 0..options.run.round_count() {
         for case in &mut cases {
             let requests = prepare_payments(&fixture, duration.as_millis() / PAYMENT_INTERVAL.as_millis());
             let (rates, payments) =
@@ -74,7 +78,7 @@ pub(crate) fn run(options: &Options, binary: &Path) -> Report {
             case.payments.extend(payments);
         }
     }
-    report(fixture.connections_max, &cases)
+    build_report(fixture.connections_max, &cases)
 }
 
 /// Reserves a unit for each of `count` buyers, and returns their payment requests.
@@ -112,8 +116,8 @@ fn send_payments(address: SocketAddr, requests: &[String]) -> Vec<Option<f64>> {
     current_thread_runtime().block_on(join_all(payments))
 }
 
-fn report(limit: usize, cases: &[ClientCountResults]) -> Report {
-    let (base, limit_text) = (&cases[0], format_thousands(limit as f64));
+fn build_report(connection_limit: usize, cases: &[ClientCountResults]) -> Report {
+    let (base, limit_text) = (&cases[0], format_thousands(connection_limit as f64));
     let mut text = format!(
         "Connection limit: {limit_text}\n\n{RATES_HEADER} Payments started | Median (ms) | Slowest (ms) |\n{}|\n",
         "|---".repeat(9)
@@ -128,7 +132,7 @@ fn report(limit: usize, cases: &[ClientCountResults]) -> Report {
         let started = format!("{} of {}", latencies.len(), case.payments.len());
         let cells = format_rate_cells(case.clients, &case.rounds, &base.rounds);
         text += &format!("{cells} {started} | {median} | {slowest} |\n");
-        if case.clients > limit {
+        if case.clients > connection_limit {
             let [clients, base_clients] = [case, base].map(|case| format_thousands(case.clients as f64));
             rows.push(RatioRow {
                 measurement: format!(
@@ -146,7 +150,7 @@ fn report(limit: usize, cases: &[ClientCountResults]) -> Report {
             });
         }
     }
-    Report { text, json: json!({ "limit": limit, "cases": cases }), rows }
+    Report { text, json: json!({ "limit": connection_limit, "cases": cases }), rows }
 }
 
 fn format_median(rounds: &[OutcomeRates], rate: impl Fn(&OutcomeRates) -> f64) -> String {
@@ -154,10 +158,10 @@ fn format_median(rounds: &[OutcomeRates], rate: impl Fn(&OutcomeRates) -> f64) -
 }
 
 /// Formats the cells under [`RATES_HEADER`].
-fn format_rate_cells(clients: usize, rounds: &[OutcomeRates], base: &[OutcomeRates]) -> String {
+fn format_rate_cells(client_count: usize, rounds: &[OutcomeRates], base: &[OutcomeRates]) -> String {
     format!(
         "| {} | {} | {:.2} | {} | {} | {} |",
-        format_thousands(clients as f64),
+        format_thousands(client_count as f64),
         format_median(rounds, |rates| rates.refusals),
         ratio_min_median_max(rounds, base, |rates| rates.refusals)[1],
         format_median(rounds, |rates| rates.shed),

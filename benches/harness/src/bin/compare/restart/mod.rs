@@ -58,7 +58,7 @@ pub(crate) fn run(options: &Options, binary: &Path) -> Report {
         Some((filled_cluster(binary?, dir, options.orders), TimingsByStopMethod::default()))
     };
     let mut clusters: Vec<_> = binaries.into_iter().filter_map(prepare).collect();
-    for round in 1..=options.run.rounds() {
+    for round in 1..=options.run.round_count() {
         for (index, (stop, _)) in STOP_METHODS.iter().enumerate() {
             for (cluster, samples) in &mut clusters {
                 let sample = measure_restart(cluster, options.orders);
@@ -75,34 +75,38 @@ pub(crate) fn run(options: &Options, binary: &Path) -> Report {
             }
         }
     }
-    report(options.orders, &clusters[0].1, clusters.get(1).map(|(_, samples)| samples))
+    build_report(options.orders, &clusters[0].1, clusters.get(1).map(|(_, samples)| samples))
 }
 
-/// Returns a stopped cluster with `count` orders.
-fn filled_cluster(binary: &Path, dir: PathBuf, count: u64) -> Cluster {
+/// Returns a stopped cluster with `order_count` orders.
+fn filled_cluster(binary: &Path, dir: PathBuf, order_count: u64) -> Cluster {
     let marker = dir.join("filled");
     if marker.exists() {
         return Cluster::open(binary, dir, Topology::default());
     }
-    eprintln!("{}: placing {} orders", binary.display(), format_thousands(count as f64));
+    eprintln!("{}: placing {} orders", binary.display(), format_thousands(order_count as f64));
     let mut cluster = Cluster::create(binary, dir, Topology::default());
     cluster.start();
-    orders::place(&mut cluster, count);
+    orders::place_orders(&mut cluster, order_count);
     cluster.stop(Signal::TERM);
     std::fs::write(marker, "").unwrap();
     cluster
 }
 
-fn measure_restart(cluster: &mut Cluster, count: u64) -> RestartTiming {
+fn measure_restart(cluster: &mut Cluster, order_count: u64) -> RestartTiming {
     let started_at = Instant::now();
     cluster.start();
-    orders::verify_count(cluster, count);
+    orders::verify_order_count(cluster, order_count);
     let sample = RestartTiming { elapsed: started_at.elapsed().as_secs_f64(), cpu: cluster.cpu_seconds() };
-    orders::verify_retries(cluster, count);
+    orders::verify_retries(cluster, order_count);
     sample
 }
 
-fn report(orders: u64, measured: &TimingsByStopMethod, against: Option<&TimingsByStopMethod>) -> Report {
+fn build_report(
+    order_count: u64,
+    measured_timings: &TimingsByStopMethod,
+    other_timings: Option<&TimingsByStopMethod>,
+) -> Report {
     let median =
         |samples: &[RestartTiming], value: fn(&RestartTiming) -> f64| min_median_max(samples, value)[1];
     let describe = |samples: &[RestartTiming]| {
@@ -111,8 +115,9 @@ fn report(orders: u64, measured: &TimingsByStopMethod, against: Option<&TimingsB
     };
     let (mut text, mut rows, mut results) = (String::new(), Vec::new(), Vec::new());
     for (index, (stop, _)) in STOP_METHODS.iter().enumerate() {
-        let (own, other) = (&measured[index], against.map(|samples| &samples[index]));
-        let measurement = format!("Restart with {} orders after {stop}", format_thousands(orders as f64));
+        let (own, other) = (&measured_timings[index], other_timings.map(|samples| &samples[index]));
+        let measurement =
+            format!("Restart with {} orders after {stop}", format_thousands(order_count as f64));
         writeln!(text, "{measurement}: {}", describe(own)).unwrap();
         results.push(json!({ "after": stop, "measured": own, "against": other }));
         let Some(other) = other else { continue };
@@ -127,5 +132,5 @@ fn report(orders: u64, measured: &TimingsByStopMethod, against: Option<&TimingsB
             target: "at most 0.5",
         });
     }
-    Report { text, json: json!({ "orders": orders, "restarts": results }), rows }
+    Report { text, json: json!({ "orders": order_count, "restarts": results }), rows }
 }

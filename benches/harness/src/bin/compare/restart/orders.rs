@@ -35,7 +35,7 @@ fn orders_on_shard(count: u64, shard: u16) -> u64 {
 }
 
 /// Places `count` orders in a new cluster.
-pub(super) fn place(cluster: &mut Cluster, count: u64) {
+pub(super) fn place_orders(cluster: &mut Cluster, count: u64) {
     for shard in 0..DEFAULT_NODE_COUNT {
         let price = json!({ "amount": 0, "currency": "usd" });
         let terms = json!({ "name": "Ticket", "price": price, "stock": orders_on_shard(count, shard), "payment": "none" });
@@ -46,11 +46,11 @@ pub(super) fn place(cluster: &mut Cluster, count: u64) {
             move |first| (first as u64..orders_on_shard(count, shard)).step_by(CONNECTIONS_PER_SHARD);
         (0..CONNECTIONS_PER_SHARD).map(numbers)
     });
-    verify_count(cluster, count);
+    verify_order_count(cluster, count);
 }
 
 /// Waits until each shard answers a linearizable read, and checks that it has all of its orders.
-pub(super) fn verify_count(cluster: &mut Cluster, count: u64) {
+pub(super) fn verify_order_count(cluster: &mut Cluster, count: u64) {
     for shard in 0..DEFAULT_NODE_COUNT {
         let product = request_product(cluster, shard, Method::GET, None);
         assert_eq!(

@@ -10,16 +10,22 @@ use super::fixture::{AMPLE_STOCK, ClusterFixture};
 use crate::cluster::{DEFAULT_NODE_COUNT, Topology};
 use crate::report::Report;
 
-const SHARDS: u16 = 12;
+const SHARD_COUNT: u16 = 12;
 const BUSIEST_NODE_LABEL: &str = "CPU time of the busiest node";
 
 pub(super) fn compare_node_counts(options: &LoadOptions, binary: &Path) -> Report {
-    let start = |nodes| {
-        ClusterFixture::start(format!("{nodes} nodes"), binary, options.topology(nodes, SHARDS), None)
+    let start = |node_count| {
+        ClusterFixture::start(
+            format!("{node_count} nodes"),
+            binary,
+            options.topology(node_count, SHARD_COUNT),
+            None,
+        )
     };
     let mut fixtures = [6, 3].map(start);
     let loads = fixtures.each_ref().map(|fixture| {
-        let load = Load::batched_holds(fixture, fixture.create_products("plenty", SHARDS, AMPLE_STOCK, 1));
+        let load =
+            Load::batched_holds(fixture, fixture.create_products("plenty", SHARD_COUNT, AMPLE_STOCK, 1));
         (format!("batched holds, {}", fixture.name), fixture, load)
     });
     let cases = case::measure_in_alternating_rounds(&loads, options);
@@ -36,12 +42,14 @@ pub(super) fn compare_node_counts(options: &LoadOptions, binary: &Path) -> Repor
 /// its own cluster, so that stock transfers between the six lanes do not affect the single lane's cost.
 pub(super) fn compare_lane_counts(options: &LoadOptions, binary: &Path) -> Report {
     const LANE_CASES: [(&str, u16); 2] = [("6 lanes", 6), ("1 lane", 1)];
-    let mut fixtures = LANE_CASES
-        .map(|(name, _)| ClusterFixture::start(name.to_owned(), binary, options.topology(6, SHARDS), None));
+    let mut fixtures = LANE_CASES.map(|(name, _)| {
+        ClusterFixture::start(name.to_owned(), binary, options.topology(6, SHARD_COUNT), None)
+    });
     let mut loads = Vec::new();
-    for (fixture, (name, lanes)) in fixtures.iter().zip(LANE_CASES) {
-        let holds = Load::batched_holds(fixture, fixture.create_products("plenty", 1, AMPLE_STOCK, lanes));
-        let sold_out = fixture.create_sold_out_product(lanes);
+    for (fixture, (name, lane_count)) in fixtures.iter().zip(LANE_CASES) {
+        let holds =
+            Load::batched_holds(fixture, fixture.create_products("plenty", 1, AMPLE_STOCK, lane_count));
+        let sold_out = fixture.create_sold_out_product(lane_count);
         for endpoint in [ReserveEndpoint::Batch, ReserveEndpoint::Single] {
             let load = Load {
                 products: sold_out.clone(),
@@ -78,7 +86,7 @@ pub(super) fn compare_lane_counts(options: &LoadOptions, binary: &Path) -> Repor
 pub(super) fn compare_gateway_with_leader(options: &LoadOptions, binary: &Path) -> Report {
     const LEADER: u16 = 0;
     const GATEWAY: u16 = DEFAULT_NODE_COUNT;
-    let topology = Topology { gateways: 1, ..options.topology(DEFAULT_NODE_COUNT, DEFAULT_NODE_COUNT) };
+    let topology = Topology { gateway_count: 1, ..options.topology(DEFAULT_NODE_COUNT, DEFAULT_NODE_COUNT) };
     let fixture =
         ClusterFixture::start("leader, follower, follower, gateway".to_owned(), binary, topology, None);
     assert_eq!(fixture.initial_shards[0].leader(), LEADER, "shard 0 is not on its preferred leader");

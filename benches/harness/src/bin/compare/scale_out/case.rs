@@ -71,7 +71,7 @@ impl RoundResult {
         }
     }
 
-    pub(super) fn rate(&self) -> f64 {
+    pub(super) fn attempts_per_second(&self) -> f64 {
         self.attempts as f64 / self.seconds
     }
 
@@ -113,12 +113,12 @@ impl Load {
         let addresses = Vec::from_iter(self.nodes.iter().map(|&node| fixture.cluster.http_address(node)));
         let mut clients = HttpClients::with_workload(&addresses, connections.into(), &workload);
         let (status, pids) = (self.expected_status, fixture.cluster.pids());
-        let count_holds = move |(expected, failed)| {
+        let record_holds = move |(expected, failed)| {
             if status == STATUS_GRANTED {
                 fixture.record_holds(expected, failed);
             }
         };
-        count_holds(clients.count_last_responses(status));
+        record_holds(clients.count_last_responses(status));
         move |duration| {
             let cpu_times = || {
                 [cpu_time::total_nanos, cpu_time::main_thread_nanos]
@@ -126,7 +126,7 @@ impl Load {
             };
             let (before, result, after) =
                 (cpu_times(), clients.run_closed_loop(duration, status), cpu_times());
-            count_holds((result.expected_count, result.unexpected_count));
+            record_holds((result.expected_count, result.unexpected_count));
             let [cpu_us, main_thread_us] = [0, 1].map(|kind| {
                 let nanos = after[kind]
                     .iter()
@@ -162,7 +162,7 @@ pub(super) fn measure_in_alternating_rounds(
     let mut cases =
         Vec::from_iter(loads.iter().map(|(name, ..)| LoadCase { name: name.clone(), rounds: Vec::new() }));
     let mut order = Vec::from_iter(0..loads.len());
-    for round in 0..=options.run.rounds() {
+    for round in 0..=options.run.round_count() {
         for &index in &order {
             let (_, fixture, load) = &loads[index];
             let result = load.connect(fixture, options)(options.run.round_duration());
@@ -222,9 +222,9 @@ impl LoadCase {
         RatioRow {
             measurement: format!("Throughput: {} ÷ {}", self.name, baseline.name),
             figures: [self, baseline]
-                .map(|case| format!("{}/s", format_thousands(case.median(RoundResult::rate))))
+                .map(|case| format!("{}/s", format_thousands(case.median(RoundResult::attempts_per_second))))
                 .join(" ÷ "),
-            ratio: ratio_min_median_max(&self.rounds, &baseline.rounds, RoundResult::rate),
+            ratio: ratio_min_median_max(&self.rounds, &baseline.rounds, RoundResult::attempts_per_second),
             target,
         }
     }
@@ -237,8 +237,11 @@ pub(super) fn report(cases: &[LoadCase]) -> Report {
         .to_owned();
     let mut results: Vec<Value> = Vec::new();
     for case @ LoadCase { name, rounds } in cases {
-        let (rate, failed, cpu) =
-            (case.median(RoundResult::rate), case.failed_attempts(), case.median(RoundResult::total_cpu_us));
+        let (rate, failed, cpu) = (
+            case.median(RoundResult::attempts_per_second),
+            case.failed_attempts(),
+            case.median(RoundResult::total_cpu_us),
+        );
         let (p50, p99) = (case.median(|round| round.p50_ms), case.median(|round| round.p99_ms));
         let by_node = case.median_by_node(|round| &round.cpu_us);
         let main_threads = case.median_by_node(|round| &round.main_thread_us);

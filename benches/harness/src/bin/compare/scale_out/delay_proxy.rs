@@ -28,7 +28,7 @@ impl DelayProxies {
     pub(super) fn start(targets: impl Iterator<Item = SocketAddr>, delay: Duration) -> DelayProxies {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-        let start = |target| {
+        let start_proxy = |target| {
             let listener = runtime.block_on(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).unwrap();
             let address = listener.local_addr().unwrap();
             runtime.spawn(async move {
@@ -40,7 +40,7 @@ impl DelayProxies {
             });
             address
         };
-        DelayProxies { addresses: targets.map(start).collect(), _runtime: runtime }
+        DelayProxies { addresses: targets.map(start_proxy).collect(), _runtime: runtime }
     }
 }
 

@@ -29,7 +29,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 /// How long the leaders must stay unchanged to count as stable. It exceeds the delay after which a leader
 /// hands its shard over to the shard's preferred leader.
 const STABLE_DURATION: Duration = Duration::from_secs(4);
-const CREATE_THREADS: usize = 16;
+const PRODUCT_CREATION_THREAD_COUNT: usize = 16;
 const BATCH_SIZE_MAX: usize = 1_000;
 
 pub(super) struct ClusterFixture {
@@ -40,7 +40,7 @@ pub(super) struct ClusterFixture {
     /// The status of each shard before any load.
     pub(super) initial_shards: Vec<ShardStatus>,
     /// The resident memory of each node before any load, in MiB.
-    pub(super) idle_mib: Vec<f64>,
+    pub(super) idle_memory_mib: Vec<f64>,
     granted_holds: Cell<u64>,
     /// The number of reservation requests that failed unexpectedly. Each may still have created a hold.
     failed_holds: Cell<u64>,
@@ -101,7 +101,7 @@ impl ClusterFixture {
             cluster,
             startup_duration: Duration::ZERO,
             initial_shards: Vec::new(),
-            idle_mib: Vec::new(),
+            idle_memory_mib: Vec::new(),
             granted_holds: Cell::new(0),
             failed_holds: Cell::new(0),
             client,
@@ -113,7 +113,7 @@ impl ClusterFixture {
         fixture.wait_for_leaders();
         fixture.startup_duration = started_at.elapsed();
         fixture.wait_until_balanced();
-        fixture.idle_mib = fixture.resident_mib();
+        fixture.idle_memory_mib = fixture.resident_mib();
         fixture
     }
 
@@ -139,8 +139,8 @@ impl ClusterFixture {
     }
 
     fn wait_until_balanced(&mut self) {
-        let storage_nodes = self.cluster.topology.storage_nodes;
-        let leaders_per_node_min = usize::from(self.cluster.topology.shards / storage_nodes);
+        let storage_nodes = self.cluster.topology.storage_node_count;
+        let leaders_per_node_min = usize::from(self.cluster.topology.shard_count / storage_nodes);
         self.initial_shards = self.wait_for("balanced and stable leaders", |fixture| {
             let shards = fixture.read_shards()?;
             let shards_led_by = |node| shards.iter().filter(|shard| shard.leader() == node).count();
@@ -159,7 +159,7 @@ impl ClusterFixture {
         let mut status = self.admin_caller()(Method::GET, "cluster", None);
         let shards: Vec<ShardStatus> = serde_json::from_value(status["shards"].take()).unwrap();
         let shards_with_leader = shards.iter().filter(|shard| shard.leader.is_some()).count();
-        (shards_with_leader == usize::from(self.cluster.topology.shards)).then_some(shards)
+        (shards_with_leader == usize::from(self.cluster.topology.shard_count)).then_some(shards)
     }
 
     /// Returns a function that sends an admin request and can be shared by threads. It retries after a 5xx
@@ -184,18 +184,24 @@ impl ClusterFixture {
 
     /// Creates a product on each of the first `count` shards, and returns their ids, which start with
     /// `prefix`.
-    pub(super) fn create_products(&self, prefix: &str, count: u16, stock: u64, lanes: u16) -> Vec<String> {
-        let mut ids = product_ids(prefix, self.cluster.topology.shards);
+    pub(super) fn create_products(
+        &self,
+        prefix: &str,
+        count: u16,
+        stock: u64,
+        lane_count: u16,
+    ) -> Vec<String> {
+        let mut ids = product_ids(prefix, self.cluster.topology.shard_count);
         ids.truncate(count.into());
         let price = json!({ "amount": 1_999, "currency": "usd" });
         // Holds last a day, so that none expires before the audit.
         let terms = json!({
-            "name": prefix, "price": price, "stock": stock, "lanes": lanes, "payment": "external", "hold_seconds": 86_400
+            "name": prefix, "price": price, "stock": stock, "lanes": lane_count, "payment": "external", "hold_seconds": 86_400
         });
         let admin = self.admin_caller();
         let put = |id: &String| drop(admin(Method::PUT, &format!("products/{id}"), Some(terms.clone())));
         std::thread::scope(|scope| {
-            for chunk in ids.chunks(ids.len().div_ceil(CREATE_THREADS)) {
+            for chunk in ids.chunks(ids.len().div_ceil(PRODUCT_CREATION_THREAD_COUNT)) {
                 scope.spawn(|| chunk.iter().for_each(put));
             }
         });
@@ -203,9 +209,9 @@ impl ClusterFixture {
     }
 
     /// Creates a product on shard 0 and reserves all its units. Returns its id as the only element.
-    pub(super) fn create_sold_out_product(&self, lanes: u16) -> Vec<String> {
+    pub(super) fn create_sold_out_product(&self, lane_count: u16) -> Vec<String> {
         const STOCK: usize = 600;
-        let ids = self.create_products("sold-out", 1, STOCK as u64, lanes);
+        let ids = self.create_products("sold-out", 1, STOCK as u64, lane_count);
         self.reserve_one_of_each(&vec![ids[0].clone(); STOCK]);
         ids
     }
@@ -218,7 +224,7 @@ impl ClusterFixture {
         let mut pending: Vec<Value> = products.iter().enumerate().map(attempt).collect();
         while !pending.is_empty() {
             let batch = pending.split_off(pending.len().saturating_sub(BATCH_SIZE_MAX));
-            let unsent = pending.len();
+            let unsent_count = pending.len();
             let response = admin(Method::POST, "reservations/batch", Some(json!({ "attempts": batch })));
             for (index, attempt) in batch.into_iter().enumerate() {
                 let result = &response["results"][index];
@@ -228,7 +234,7 @@ impl ClusterFixture {
                     pending.push(attempt);
                 }
             }
-            if pending.len() > unsent {
+            if pending.len() > unsent_count {
                 std::thread::sleep(RETRY_INTERVAL);
             }
         }
@@ -298,23 +304,23 @@ impl ClusterFixture {
             "{}: {} holds, clean audit, {elections} elections; resident MiB by node: idle {:.0?}, finally {resident_mib:.0?}",
             self.name,
             format_thousands(holds as f64),
-            self.idle_mib
+            self.idle_memory_mib
         );
-        let result = json!({ "holds": holds, "elections": elections, "idle_mib": self.idle_mib, "final_mib": resident_mib });
+        let result = json!({ "holds": holds, "elections": elections, "idle_mib": self.idle_memory_mib, "final_mib": resident_mib });
         Report { text, json: json!({ self.name.as_str(): result }), rows: Vec::new() }
     }
 }
 
 /// Returns a product id for each shard, in shard order. It repeats the server's hash from product id to
 /// shard, which is the same in every release.
-fn product_ids(prefix: &str, shards: u16) -> Vec<String> {
+fn product_ids(prefix: &str, shard_count: u16) -> Vec<String> {
     let (mut by_shard, mut number) = (BTreeMap::new(), 0);
-    while by_shard.len() < usize::from(shards) {
+    while by_shard.len() < usize::from(shard_count) {
         let id = format!("{prefix}-{number}");
         let fnv1a = id.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
             (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)
         });
-        by_shard.entry((fnv1a >> 16) % u64::from(shards)).or_insert(id);
+        by_shard.entry((fnv1a >> 16) % u64::from(shard_count)).or_insert(id);
         number += 1;
     }
     by_shard.into_values().collect()

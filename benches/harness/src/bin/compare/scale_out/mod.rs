@@ -46,7 +46,7 @@ pub(crate) struct LoadOptions {
     #[arg(long, default_value_t = 256, value_parser = value_parser!(u16).range(1..))]
     connections: u16,
     /// Number of reservation requests in a batch.
-    #[arg(long, default_value_t = batch::DEFAULT_SIZE, default_value_if("quick", "true", "12"))]
+    #[arg(long, default_value_t = batch::DEFAULT_BATCH_SIZE, default_value_if("quick", "true", "12"))]
     #[arg(value_parser = value_parser!(u16).range(1..=1_000))]
     batch_size: u16,
     /// Number of clients that send batches.
@@ -62,10 +62,10 @@ pub(crate) struct LoadOptions {
 }
 
 impl LoadOptions {
-    fn topology(&self, storage_nodes: u16, shards: u16) -> Topology {
+    fn topology(&self, storage_node_count: u16, shard_count: u16) -> Topology {
         let default = Topology::default();
         let heartbeat_ms = self.heartbeat_ms.unwrap_or(default.heartbeat_ms);
-        Topology { storage_nodes, shards, threads: self.threads, heartbeat_ms, ..default }
+        Topology { storage_node_count, shard_count, threads_per_node: self.threads, heartbeat_ms, ..default }
     }
 }
 

@@ -14,8 +14,8 @@ use super::fixture::{AMPLE_STOCK, ClusterFixture};
 use crate::cluster::Topology;
 use crate::report::Report;
 
-const NODES: u16 = 6;
-const ZONES: u16 = 3;
+const NODE_COUNT: u16 = 6;
+const ZONE_COUNT: u16 = 3;
 
 #[derive(Args)]
 #[command(mut_arg("rounds", |arg| arg.default_value("3")), mut_arg("seconds", |arg| arg.default_value("2")))]
@@ -41,23 +41,23 @@ pub(super) fn run(Options { load: options, round_trips }: &Options, binary: &Pat
         Vec::from_iter(round_trips.iter().map(|&round_trip| start_cluster(options, binary, round_trip)));
     let mut loads = Vec::new();
     for (outcome, expected_status) in [("holds", STATUS_GRANTED), ("refusals", STATUS_REFUSED)] {
-        let create = |fixture: &ClusterFixture| match expected_status {
+        let create_products = |fixture: &ClusterFixture| match expected_status {
             STATUS_GRANTED => fixture.create_products("plenty", 1, AMPLE_STOCK, 1),
             _ => fixture.create_sold_out_product(1),
         };
-        let products = Vec::from_iter(fixtures.iter().map(create));
+        let products = Vec::from_iter(fixtures.iter().map(create_products));
         // Each range selects the nodes that clients connect to, as offsets from the leader's node number. The
         // node at offset 1 is in a different zone than the leader.
         let client_locations = [
             (ReserveEndpoint::Single, "at the leader", 0..1),
             (ReserveEndpoint::Single, "in another zone", 1..2),
-            (ReserveEndpoint::Batch, "in all zones", 0..NODES),
+            (ReserveEndpoint::Batch, "in all zones", 0..NODE_COUNT),
         ];
         for (endpoint, location, offsets) in client_locations {
             for (fixture, products) in fixtures.iter().zip(&products) {
                 let nodes = offsets
                     .clone()
-                    .map(|offset| (fixture.initial_shards[0].leader() + offset) % NODES)
+                    .map(|offset| (fixture.initial_shards[0].leader() + offset) % NODE_COUNT)
                     .collect();
                 let load = Load { products: products.clone(), expected_status, endpoint, nodes };
                 loads.push((
@@ -70,8 +70,8 @@ pub(super) fn run(Options { load: options, round_trips }: &Options, binary: &Pat
     }
     let cases = case::measure_in_alternating_rounds(&loads, options);
     let groups = cases.chunks(fixtures.len()).zip(loads.chunks(fixtures.len()));
-    let batched = groups.filter(|(_, loads)| loads[0].2.endpoint == ReserveEndpoint::Batch);
-    let rows = batched
+    let batch_endpoint_groups = groups.filter(|(_, loads)| loads[0].2.endpoint == ReserveEndpoint::Batch);
+    let rows = batch_endpoint_groups
         .flat_map(|(cases, _)| cases[1..].iter().map(|case| case.throughput_ratio_row(&cases[0], "")))
         .collect();
     let report = case::audit_and_report(&mut fixtures, &cases, rows);
@@ -88,16 +88,16 @@ pub(super) fn run(Options { load: options, round_trips }: &Options, binary: &Pat
 }
 
 fn start_cluster(options: &LoadOptions, binary: &Path, round_trip_ms: u64) -> ClusterFixture {
-    let topology = options.topology(NODES, NODES);
+    let topology = options.topology(NODE_COUNT, NODE_COUNT);
     // A leader needs each response within three quarters of the heartbeat interval, so make the interval at
     // least twice the round-trip time.
     let heartbeat_ms = options.heartbeat_ms.unwrap_or(topology.heartbeat_ms.max(2 * round_trip_ms));
-    let topology = Topology { zones: Some(ZONES), heartbeat_ms, ..topology };
+    let topology = Topology { zone_count: Some(ZONE_COUNT), heartbeat_ms, ..topology };
     let name = format!("{round_trip_ms} ms (heartbeat {heartbeat_ms} ms)");
     let fixture = ClusterFixture::start(name, binary, topology, Some(Duration::from_millis(round_trip_ms)));
     for shard in &fixture.initial_shards {
         let zones = BTreeSet::from_iter(shard.members().map(|node| topology.zone(node)));
-        assert_eq!(zones.len(), usize::from(ZONES), "a shard lacks a replica in some zone");
+        assert_eq!(zones.len(), usize::from(ZONE_COUNT), "a shard lacks a replica in some zone");
     }
     fixture
 }

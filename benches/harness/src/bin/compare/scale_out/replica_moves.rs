@@ -16,7 +16,7 @@ use super::fixture::{AMPLE_STOCK, ClusterFixture, WAIT_TIMEOUT};
 use crate::cluster::DEFAULT_NODE_COUNT;
 use crate::report::Report;
 
-const SHARDS: u16 = 12;
+const SHARD_COUNT: u16 = 12;
 /// The zero-based number of the node that joins the cluster.
 const SPARE_NODE: u16 = DEFAULT_NODE_COUNT;
 /// How long throughput is measured before the replicas move, in intervals of `--seconds`.
@@ -36,35 +36,38 @@ pub(super) fn run(options: &Options, binary: &Path) -> Report {
     let mut cases = ["holds before the move", "holds during the move", "holds in its slowest interval"]
         .map(|name| LoadCase { name: name.to_owned(), rounds: Vec::new() });
     let mut audits = Vec::new();
-    for round in 1..=options.load.run.rounds() {
+    for round in 1..=options.load.run.round_count() {
         let mut fixture = ClusterFixture::start(
             format!("round {round}"),
             binary,
-            options.load.topology(DEFAULT_NODE_COUNT, SHARDS),
+            options.load.topology(DEFAULT_NODE_COUNT, SHARD_COUNT),
             None,
         );
         let [before, during] = measure(&mut fixture, options);
-        let slowest = during.iter().min_by(|one, other| one.rate().total_cmp(&other.rate())).unwrap();
+        let slowest = during
+            .iter()
+            .min_by(|one, other| one.attempts_per_second().total_cmp(&other.attempts_per_second()))
+            .unwrap();
         for (case, round) in
             cases.iter_mut().zip([RoundResult::join(&before), RoundResult::join(&during), slowest.clone()])
         {
             case.rounds.push(round);
         }
-        let moved = fixture
+        let moved_replica_count = fixture
             .wait_for_leaders()
             .iter()
             .filter(|shard| shard.members().any(|node| node == SPARE_NODE))
             .count();
         assert_eq!(
-            moved,
-            usize::from(SHARDS * DEFAULT_NODE_COUNT / (DEFAULT_NODE_COUNT + 1)),
+            moved_replica_count,
+            usize::from(SHARD_COUNT * DEFAULT_NODE_COUNT / (DEFAULT_NODE_COUNT + 1)),
             "replicas on the new node"
         );
         audits.push(fixture.audit_and_report());
     }
     let [before, during, slowest] = &cases;
     let seconds @ [min, median, max] = min_median_max(&during.rounds, |round| round.seconds);
-    let moves = Report {
+    let move_report = Report {
         text: format!(
             "The move took {median:.1} s ({min:.1} to {max:.1}). Its elections include leadership transfers."
         ),
@@ -74,7 +77,7 @@ pub(super) fn run(options: &Options, binary: &Path) -> Report {
             slowest.throughput_ratio_row(before, ""),
         ],
     };
-    Report::join([case::report(&cases), moves].into_iter().chain(audits))
+    Report::join([case::report(&cases), move_report].into_iter().chain(audits))
 }
 
 /// Adds the spare node under load. Returns the results of the intervals before and while the replicas move.
@@ -82,17 +85,17 @@ fn measure(
     fixture: &mut ClusterFixture,
     Options { load: options, holds }: &Options,
 ) -> [Vec<RoundResult>; 2] {
-    let load = Load::batched_holds(fixture, fixture.create_products("plenty", SHARDS, AMPLE_STOCK, 1));
+    let load = Load::batched_holds(fixture, fixture.create_products("plenty", SHARD_COUNT, AMPLE_STOCK, 1));
     fixture.cluster.start_node(SPARE_NODE, &[]);
     fixture.wait_for_probe(SPARE_NODE, "healthz");
-    let (mut run, interval) = (load.connect(fixture, options), options.run.round_duration());
+    let (mut run_interval, interval) = (load.connect(fixture, options), options.run.round_duration());
     while fixture.granted_holds() < *holds {
-        assert!(run(interval).attempts > 0, "the cluster grants no holds");
+        assert!(run_interval(interval).attempts > 0, "the cluster grants no holds");
     }
-    let before = (0..BASELINE_INTERVALS).map(|_| run(interval)).collect();
+    let before = (0..BASELINE_INTERVALS).map(|_| run_interval(interval)).collect();
     let (mut command, mut during) = (add_spare_node(fixture), Vec::new());
     let status = loop {
-        let round = run(interval);
+        let round = run_interval(interval);
         let status = command.try_wait().unwrap();
         // Discard the interval in which the move ended, unless it is the only interval. The part of it after
         // the move would inflate the throughput.

@@ -50,11 +50,16 @@ pub(super) fn run(Options { load: options, counts }: &Options, binary: &Path) ->
     let (mut cases, mut samples): (Vec<LoadCase>, Vec<Vec<ClusterMeasurement>>) =
         counts.iter().map(|count| (case(count), Vec::new())).unzip();
     let mut order = Vec::from_iter(0..counts.len());
-    for _ in 0..options.run.rounds() {
+    for _ in 0..options.run.round_count() {
         for &index in &order {
             let (sample, round) = measure(options, binary, counts[index]);
             // Print each result at once, because a larger count may overload the machine and end the run.
-            eprintln!("{} shards: {:.0} holds/s, {}", counts[index], round.rate(), json!(sample));
+            eprintln!(
+                "{} shards: {:.0} holds/s, {}",
+                counts[index],
+                round.attempts_per_second(),
+                json!(sample)
+            );
             cases[index].rounds.push(round);
             samples[index].push(sample);
         }
@@ -90,7 +95,7 @@ fn measure(options: &LoadOptions, binary: &Path, count: u16) -> (ClusterMeasurem
         options.topology(DEFAULT_NODE_COUNT, count),
         None,
     );
-    let (duration, nodes) = (options.run.round_duration(), f64::from(DEFAULT_NODE_COUNT));
+    let (duration, node_count) = (options.run.round_duration(), f64::from(DEFAULT_NODE_COUNT));
     let (cpu_before, idle_since) = (fixture.cluster.cpu_seconds(), Instant::now());
     std::thread::sleep(duration);
     let idle_cores = (fixture.cluster.cpu_seconds() - cpu_before) / idle_since.elapsed().as_secs_f64();
@@ -113,8 +118,8 @@ fn measure(options: &LoadOptions, binary: &Path, count: u16) -> (ClusterMeasurem
     fixture.assert_audit_clean();
     let sample = ClusterMeasurement {
         start_seconds: fixture.startup_duration.as_secs_f64(),
-        idle_percent_of_core: 100.0 * idle_cores / nodes,
-        idle_mib: fixture.idle_mib.iter().sum::<f64>() / nodes,
+        idle_percent_of_core: 100.0 * idle_cores / node_count,
+        idle_mib: fixture.idle_memory_mib.iter().sum::<f64>() / node_count,
         elections,
         failover_ms,
     };

@@ -93,7 +93,7 @@ impl Draw {
     }
 
     /// Returns the numbers of the entries that have neither won nor lost.
-    pub(crate) fn undecided_numbers(&self) -> Vec<u32> {
+    pub(crate) fn undecided_entry_numbers(&self) -> Vec<u32> {
         self.entries.iter().filter(|entry| entry.status == Waiting).map(|entry| entry.number).collect()
     }
 
@@ -105,7 +105,7 @@ impl Draw {
         self.settings.opens_at.into_iter().chain([self.settings.closes_at])
     }
 
-    pub(super) fn is_frozen(&self) -> bool {
+    pub(super) fn freezes_products(&self) -> bool {
         matches!(self.phase, DrawPhase::Closed | DrawPhase::Committed | DrawPhase::Allocating)
     }
 
@@ -153,7 +153,7 @@ impl ModelShard {
 
     /// Refuses a change to a product's stock or limits while its draw is closed but not yet decided.
     pub(crate) fn check_not_frozen(&self, product: &ProductId, refusals: &mut Refusals) {
-        if let Some(draw) = self.draw(product.group()).filter(|draw| draw.is_frozen()) {
+        if let Some(draw) = self.draw(product.group()).filter(|draw| draw.freezes_products()) {
             refusals.add(list_conflict(WaitingListConflict::DrawPhase(draw.phase)));
         }
     }
@@ -246,18 +246,19 @@ impl ModelShard {
 
     /// Accepts only undecided entries that continue the ranking at position `start`, so that no entry is
     /// decided twice. `start` must equal the number of entries decided so far.
-    pub(super) fn check_allocate(&self, id: WaitingListId, start: u32, numbers: &[u32]) -> RefusalOr {
+    pub(super) fn check_allocate(&self, id: WaitingListId, start: u32, entry_numbers: &[u32]) -> RefusalOr {
         let draw = self.draw_in_phase(id, DrawPhase::Allocating)?;
-        let listed_undecided = draw.undecided_numbers().into_iter().filter(|number| numbers.contains(number));
+        let listed_undecided =
+            draw.undecided_entry_numbers().into_iter().filter(|number| entry_numbers.contains(number));
         let is_next =
-            start == draw.view().progress.decided_count && listed_undecided.count() == numbers.len();
+            start == draw.view().progress.decided_count && listed_undecided.count() == entry_numbers.len();
         require(is_next, list_conflict(WaitingListConflict::Stale))
     }
 
-    pub(super) fn allocate_draw(&mut self, id: WaitingListId, numbers: &[u32]) -> GroupId {
-        numbers.iter().for_each(|&number| self.decide_entry(id, number));
+    pub(super) fn allocate_draw(&mut self, id: WaitingListId, entry_numbers: &[u32]) -> GroupId {
+        entry_numbers.iter().for_each(|&number| self.decide_entry(id, number));
         let (now, draw) = (self.now, self.draw_with_id(id));
-        if draw.undecided_numbers().is_empty() {
+        if draw.undecided_entry_numbers().is_empty() {
             (draw.phase, draw.done_at) = (DrawPhase::Done, Some(now));
         }
         draw.group.clone()
@@ -268,11 +269,11 @@ impl ModelShard {
         let draw = self.draw_with_id(id);
         let index = draw.entries.iter().position(|entry| entry.number == number).expect("it was validated");
         let DrawEntrant { buyer, product, quantity, .. } = draw.entries[index].clone();
-        let (group, offer, units_left) =
+        let (group, offer_duration, units_left) =
             (draw.group.clone(), draw.settings.offer_duration, draw.units_left(&product));
         let follows_loss = draw.entries.iter().any(|other| other.product == product && other.status == Lost);
         let (status, reservation) = if u64::from(quantity) <= units_left {
-            (Won, Some(self.reserve_for_entry((&product, quantity), &buyer, offer)))
+            (Won, Some(self.reserve_for_entry((&product, quantity), &buyer, offer_duration)))
         } else {
             self.add_to_waitlist((&product, quantity), &buyer, None);
             (Lost, None)
@@ -303,9 +304,9 @@ impl ModelShard {
     }
 
     fn close_draw(&mut self, index: usize) {
-        let members =
+        let group_products =
             self.products.iter().filter(|(id, _)| id.group() == &*self.waiting_lists.draws[index].group);
-        let stock = members.map(|(id, product)| {
+        let stock = group_products.map(|(id, product)| {
             (id.clone(), if product.is_archived { 0 } else { self.available_units(id) })
         });
         self.waiting_lists.draws[index].stock = stock.collect();

@@ -127,7 +127,7 @@ impl ModelShard {
                 let entry = self.entry(list, buyer)?;
                 match list {
                     WaitingListName::Queue(_) => Ok(()),
-                    WaitingListName::Waitlist(_) => self.check_decline(&entry),
+                    WaitingListName::Waitlist(_) => self.check_leave_waitlist(&entry),
                     WaitingListName::Draw(group) => self.check_entries_open(group),
                 }
             }
@@ -224,7 +224,7 @@ impl ModelShard {
         let shuffles = shuffles.map(|queue| {
             (queue.id, WaitingListTask::Shuffle { queue: queue.id, group: queue.group.clone() })
         });
-        let draws = self.waiting_lists.draws.iter().filter(|draw| draw.is_frozen());
+        let draws = self.waiting_lists.draws.iter().filter(|draw| draw.freezes_products());
         let draws = draws.map(|draw| (draw.id, WaitingListTask::Draw(Box::new(draw.view()))));
         let mut tasks: Vec<_> = shuffles.chain(draws).collect();
         tasks.sort_by_key(|&(id, _)| id);
@@ -263,8 +263,8 @@ impl ModelShard {
     /// Returns the list and the buyer of every entry.
     pub(crate) fn entries(&self) -> Vec<(WaitingListName, BuyerId)> {
         let WaitingLists { queues, waitlists, draws, .. } = &self.waiting_lists;
-        let places = queues.iter().flat_map(Queue::buyers);
-        places
+        let queue_entries = queues.iter().flat_map(Queue::buyers);
+        queue_entries
             .chain(waitlists.iter().flat_map(Waitlist::buyers))
             .chain(draws.iter().flat_map(Draw::buyers))
             .collect()
@@ -333,7 +333,7 @@ impl ModelShard {
 
     fn check_can_buy(&self, product: &ProductId, buyer: &BuyerId, quantity: u32) -> RefusalOr {
         require(self.sale_end(product).is_none(), Refusal::SaleEnded)?;
-        first_refusal(|refusals| self.check_limits(product, buyer, quantity, refusals))
+        first_refusal(|refusals| self.check_buyer_limits(product, buyer, quantity, refusals))
     }
 
     fn is_on_sale(&self, product: &ProductId) -> bool {

@@ -17,10 +17,13 @@ impl ModelShard {
         check_settings(mode)?;
         self.check_group_exists(group)?;
         if let (SaleMode::Draw(new), Some(Draw { settings: old, phase, .. })) = (mode, self.draw(group)) {
-            let changes_offer = (old.closes_at, old.beacon) == (new.closes_at, new.beacon)
+            let changes_offer_duration = (old.closes_at, old.beacon) == (new.closes_at, new.beacon)
                 && old.offer_duration != new.offer_duration;
             let is_deciding = (DrawPhase::Closed..DrawPhase::Done).contains(phase);
-            require(!(changes_offer && is_deciding), list_conflict(WaitingListConflict::DrawPhase(*phase)))?;
+            require(
+                !(changes_offer_duration && is_deciding),
+                list_conflict(WaitingListConflict::DrawPhase(*phase)),
+            )?;
         }
         if self.keeps_list(group, mode) {
             return Ok(());
@@ -28,21 +31,25 @@ impl ModelShard {
         if let SaleMode::Draw(settings) = mode {
             require(settings.closes_at > self.now, invalid_list_field(WaitingListField::DrawClosesAt))?;
         }
-        let undecided = self.draw(group).map_or(0, |draw| draw.undecided_numbers().len() as u64);
-        if let Some(draw) = self.draw(group).filter(|_| undecided > 0) {
+        let undecided_count = self.draw(group).map_or(0, |draw| draw.undecided_entry_numbers().len() as u64);
+        if let Some(draw) = self.draw(group).filter(|_| undecided_count > 0) {
             let due_at = draw.settings.beacon.due_at;
             let is_result_known = due_at <= self.now && self.now < add_millis(due_at, DAY_MS);
             let can_cancel = !is_result_known && draw.phase != DrawPhase::Allocating;
             require(can_cancel, list_conflict(WaitingListConflict::DrawPhase(draw.phase)))?;
         }
-        let places = |status| self.queue(group).map_or(0, |queue| u64::from(queue.count(status)));
-        let mut discarded = undecided + places(EntryStatus::Waiting);
+        let queue_entry_count =
+            |status| self.queue(group).map_or(0, |queue| u64::from(queue.count_with_status(status)));
+        let mut discarded_count = undecided_count + queue_entry_count(EntryStatus::Waiting);
         // Switching to open mode costs admitted buyers nothing, because anyone may then reserve. It also
         // keeps the waitlists. Any other mode discards both the admissions and the waitlists.
         if *mode != SaleMode::Open {
-            discarded += places(EntryStatus::Admitted) + self.waitlisted_count(group);
+            discarded_count += queue_entry_count(EntryStatus::Admitted) + self.waitlisted_count(group);
         }
-        require(force || discarded == 0, list_conflict(WaitingListConflict::BuyersWaiting(discarded)))
+        require(
+            force || discarded_count == 0,
+            list_conflict(WaitingListConflict::BuyersWaiting(discarded_count)),
+        )
     }
 
     /// Returns whether setting `mode` keeps the product group's current queue or draw. The list is replaced

@@ -66,31 +66,31 @@ impl Queue {
     }
 
     pub(super) fn buyers(&self) -> impl Iterator<Item = (WaitingListName, BuyerId)> {
-        self.entries.iter().map(|place| (WaitingListName::Queue(self.group.clone()), place.buyer.clone()))
+        self.entries.iter().map(|entry| (WaitingListName::Queue(self.group.clone()), entry.buyer.clone()))
     }
 
     pub(crate) fn status_of(&self, buyer: &BuyerId) -> Option<EntryStatus> {
-        self.entry_of(buyer).map(|place| place.status)
+        self.entry_of(buyer).map(|entry| entry.status)
     }
 
     pub(super) fn serve_order_of(&self, buyer: &BuyerId) -> Option<ServeOrder> {
-        self.entry_of(buyer).map(|place| place.serve_order)
+        self.entry_of(buyer).map(|entry| entry.serve_order)
     }
 
-    pub(super) fn count(&self, status: EntryStatus) -> u32 {
-        count_u32(self.entries.iter().filter(|place| place.status == status))
+    pub(super) fn count_with_status(&self, status: EntryStatus) -> u32 {
+        count_u32(self.entries.iter().filter(|entry| entry.status == status))
     }
 
     fn entry_of(&self, buyer: &BuyerId) -> Option<&QueueEntry> {
-        self.entries.iter().find(|place| place.buyer == *buyer)
+        self.entries.iter().find(|entry| entry.buyer == *buyer)
     }
 
     fn waiting_entries(&self) -> impl Iterator<Item = &QueueEntry> {
-        self.entries.iter().filter(|place| place.status == Waiting)
+        self.entries.iter().filter(|entry| entry.status == Waiting)
     }
 
-    fn is_unshuffled(&self) -> bool {
-        self.waiting_entries().any(|place| matches!(place.serve_order, ServeOrder::Unshuffled(_)))
+    fn awaits_shuffle(&self) -> bool {
+        self.waiting_entries().any(|entry| matches!(entry.serve_order, ServeOrder::Unshuffled(_)))
     }
 
     fn active_slot_count(&self) -> u32 {
@@ -102,28 +102,28 @@ impl Queue {
     }
 
     /// Gives the buyer a new entry that replaces any earlier one.
-    fn add(
+    fn add_entry(
         &mut self,
         buyer: &BuyerId,
-        turn: fn(u32) -> ServeOrder,
+        serve_order_for: fn(u32) -> ServeOrder,
         status: EntryStatus,
         expires_at: UnixMillis,
     ) {
-        self.entries.retain(|place| place.buyer != *buyer);
+        self.entries.retain(|entry| entry.buyer != *buyer);
         self.entries.push(QueueEntry {
             buyer: buyer.clone(),
-            serve_order: turn(self.join_count),
+            serve_order: serve_order_for(self.join_count),
             status,
             expires_at,
         });
-        self.entries.sort_by_key(|place| place.serve_order);
+        self.entries.sort_by_key(|entry| entry.serve_order);
         self.join_count += 1;
     }
 
     fn set_status(&mut self, buyer: &BuyerId, status: EntryStatus, until: UnixMillis) {
-        let place =
-            self.entries.iter_mut().find(|place| place.buyer == *buyer).expect("the buyer has a place");
-        (place.status, place.expires_at) = (status, until);
+        let entry =
+            self.entries.iter_mut().find(|entry| entry.buyer == *buyer).expect("the buyer has a place");
+        (entry.status, entry.expires_at) = (status, until);
     }
 
     fn free_slot(&mut self, buyer: &BuyerId, now: UnixMillis) {
@@ -163,16 +163,16 @@ impl ModelShard {
     }
 
     pub(super) fn queue_state(&self, queue: &Queue) -> QueueState {
-        let members = self.products.keys().filter(|id| id.group() == &*queue.group);
-        let running: Vec<_> = members.filter(|id| self.sale_end(id).is_none()).collect();
+        let group_products = self.products.keys().filter(|id| id.group() == &*queue.group);
+        let unfinished_products: Vec<_> = group_products.filter(|id| self.sale_end(id).is_none()).collect();
         let has_free_unit = self.has_free_unit(&queue.group);
-        let may_get_units = running.iter().any(|&id| {
+        let may_get_units = unfinished_products.iter().any(|&id| {
             self.now < self.products[id].terms.opens_at || self.available_units(id) + self.held_units(id) > 0
         });
         let conditions = [
-            (running.is_empty(), QueueState::Ended),
+            (unfinished_products.is_empty(), QueueState::Ended),
             (queue.settings.opens_at > Some(self.now), QueueState::Scheduled),
-            (queue.is_unshuffled(), QueueState::Shuffling),
+            (queue.awaits_shuffle(), QueueState::Shuffling),
             (!has_free_unit && !may_get_units, QueueState::SoldOut),
             (queue.settings.paused, QueueState::Paused),
             (!has_free_unit, QueueState::WaitingForStock),
@@ -181,37 +181,41 @@ impl ModelShard {
     }
 
     pub(super) fn queue_view(&self, queue: &Queue) -> QueueView {
-        let times =
+        let slot_durations_ms =
             queue.slots.iter().map(|(_, taken_at, freed_at)| freed_at.unwrap_or(self.now).0 - taken_at.0);
-        let (admitted_total, admission) = (queue.slots.len() as u64, queue.settings.admission_duration);
-        let mean = times.sum::<u64>().checked_div(admitted_total - u64::from(queue.active_slot_count()));
+        let (admitted_total, admission_duration) =
+            (queue.slots.len() as u64, queue.settings.admission_duration);
+        let mean_slot_ms =
+            slot_durations_ms.sum::<u64>().checked_div(admitted_total - u64::from(queue.active_slot_count()));
         QueueView {
             settings: queue.settings.clone(),
             state: self.queue_state(queue),
-            waiting_count: queue.count(Waiting),
+            waiting_count: queue.count_with_status(Waiting),
             active_count: queue.active_slot_count(),
             admitted_total,
             no_show_total: queue.no_show_count,
-            mean_slot_duration: mean.map_or(admission, DurationMillis).min(admission),
+            mean_slot_duration: mean_slot_ms
+                .map_or(admission_duration, DurationMillis)
+                .min(admission_duration),
             seed: queue.seed,
         }
     }
 
     pub(super) fn queue_entry_view(&self, queue: &Queue, buyer: &BuyerId) -> Option<EntryView> {
-        let place = queue.entry_of(buyer)?;
+        let entry = queue.entry_of(buyer)?;
         let ahead = count_u32(queue.waiting_entries().take_while(|other| other.buyer != *buyer));
         Some(EntryView {
-            entries_ahead: (place.status == Waiting && !queue.is_unshuffled()).then_some(ahead),
-            expires_at: (place.status == Admitted).then_some(place.expires_at),
+            entries_ahead: (entry.status == Waiting && !queue.awaits_shuffle()).then_some(ahead),
+            expires_at: (entry.status == Admitted).then_some(entry.expires_at),
             queue: Some(self.queue_view(queue)),
-            ..entry_view(place.status)
+            ..entry_view(entry.status)
         })
     }
 
     pub(super) fn set_queue_settings(&mut self, group: &str, settings: QueueSettings) {
         let (now, queue) = (self.now, self.queue_mut(group));
-        let old = std::mem::replace(&mut queue.settings, settings);
-        if old.admit_per_minute != queue.settings.admit_per_minute {
+        let old_settings = std::mem::replace(&mut queue.settings, settings);
+        if old_settings.admit_per_minute != queue.settings.admit_per_minute {
             queue.next_admission_us =
                 queue.next_admission_us.min(now.0 * 1_000 + queue.admission_interval_us());
         }
@@ -224,19 +228,19 @@ impl ModelShard {
         }
         require(self.queue_state(queue) != QueueState::Ended, Refusal::SaleEnded)?;
         let limit = queue.settings.max_waiting;
-        require(queue.count(Waiting) < limit, Refusal::ListFull { limit })
+        require(queue.count_with_status(Waiting) < limit, Refusal::ListFull { limit })
     }
 
     pub(super) fn join_queue(&mut self, group: &str, buyer: &BuyerId) {
         let (now, queue) = (self.now, self.queue_mut(group));
         let status = queue.status_of(buyer);
         if status.is_none_or(|status| status == Expired) {
-            let turn = if queue.settings.opens_at > Some(now) {
+            let serve_order_for = if queue.settings.opens_at > Some(now) {
                 ServeOrder::Unshuffled
             } else {
                 ServeOrder::AfterOpening
             };
-            queue.add(buyer, turn, Waiting, UnixMillis::NEVER);
+            queue.add_entry(buyer, serve_order_for, Waiting, UnixMillis::NEVER);
             queue.finished_at = queue.finished_at.map(|_| now);
         }
         self.edge_cases.extend(status.map(|status| format!("buyer joins again while {status:?}")));
@@ -245,7 +249,7 @@ impl ModelShard {
     pub(super) fn leave_queue(&mut self, group: &str, buyer: &BuyerId) {
         let (now, queue) = (self.now, self.queue_mut(group));
         queue.free_slot(buyer, now);
-        queue.entries.retain(|place| place.buyer != *buyer);
+        queue.entries.retain(|entry| entry.buyer != *buyer);
     }
 
     pub(super) fn check_presale(
@@ -275,9 +279,14 @@ impl ModelShard {
         let starts_at = queue.settings.opens_at.map_or(now, |at| at.max(now));
         let until = expires_at.unwrap_or(add_millis(starts_at, queue.settings.admission_duration.0));
         let admitted_until =
-            queue.entry_of(buyer).filter(|place| place.status == Admitted).map(|place| place.expires_at);
+            queue.entry_of(buyer).filter(|entry| entry.status == Admitted).map(|place| place.expires_at);
         queue.free_slot(buyer, now);
-        queue.add(buyer, ServeOrder::Presale, Admitted, admitted_until.map_or(until, |old| old.max(until)));
+        queue.add_entry(
+            buyer,
+            ServeOrder::Presale,
+            Admitted,
+            admitted_until.map_or(until, |old| old.max(until)),
+        );
         match admitted_until {
             Some(_) => self.edge_cases.push("presale includes an admitted buyer".into()),
             None => self.publish_entry_event(WaitingListName::Queue(group.clone()), buyer),
@@ -286,7 +295,7 @@ impl ModelShard {
 
     pub(super) fn check_shuffle(&self, id: WaitingListId) -> RefusalOr {
         let is_due = |queue: &Queue| {
-            queue.id == id && queue.settings.opens_at <= Some(self.now) && queue.is_unshuffled()
+            queue.id == id && queue.settings.opens_at <= Some(self.now) && queue.awaits_shuffle()
         };
         require(self.waiting_lists.queues.iter().any(is_due), list_conflict(WaitingListConflict::Stale))
     }
@@ -294,18 +303,18 @@ impl ModelShard {
     pub(super) fn shuffle(&mut self, id: WaitingListId, seed: [u8; 16]) {
         let queue =
             self.waiting_lists.queues.iter_mut().find(|queue| queue.id == id).expect("it was validated");
-        for place in &mut queue.entries {
-            if let ServeOrder::Unshuffled(number) = place.serve_order {
-                place.serve_order = ServeOrder::Shuffled(random_position(&seed, number), number);
+        for entry in &mut queue.entries {
+            if let ServeOrder::Unshuffled(number) = entry.serve_order {
+                entry.serve_order = ServeOrder::Shuffled(random_position(&seed, number), number);
             }
         }
-        if !queue.entries.is_sorted_by_key(|place| place.serve_order) {
+        if !queue.entries.is_sorted_by_key(|entry| entry.serve_order) {
             self.edge_cases.push("shuffle changes the order".into());
         }
-        if queue.waiting_entries().any(|place| matches!(place.serve_order, ServeOrder::AfterOpening(_))) {
+        if queue.waiting_entries().any(|entry| matches!(entry.serve_order, ServeOrder::AfterOpening(_))) {
             self.edge_cases.push("shuffle has later buyers behind it".into());
         }
-        queue.entries.sort_by_key(|place| place.serve_order);
+        queue.entries.sort_by_key(|entry| entry.serve_order);
         queue.seed = Some(seed);
     }
 
@@ -329,16 +338,16 @@ impl ModelShard {
     }
 
     pub(super) fn queue_deadlines(&self, queue: &Queue) -> impl Iterator<Item = UnixMillis> {
-        let admitted = queue.entries.iter().filter(|place| place.status == Admitted);
+        let admitted = queue.entries.iter().filter(|entry| entry.status == Admitted);
         admitted
-            .map(|place| place.expires_at)
+            .map(|entry| entry.expires_at)
             .chain(queue.settings.opens_at)
             .chain(self.next_admission_at(queue))
     }
 
     /// Returns when the admission rate allows the next admission, or `None` if something else prevents it.
     fn next_admission_at(&self, queue: &Queue) -> Option<UnixMillis> {
-        let can_admit = queue.count(Waiting) > 0
+        let can_admit = queue.count_with_status(Waiting) > 0
             && queue.active_slot_count() < queue.settings.max_active
             && self.queue_state(queue) == QueueState::Admitting;
         can_admit.then(|| UnixMillis(queue.next_admission_us.div_ceil(1_000)))
@@ -364,7 +373,7 @@ impl ModelShard {
         let (now, queue) = (self.now, &self.waiting_lists.queues[index]);
         let has_ended = self.queue_state(queue) == QueueState::Ended;
         let lacks_units = !self.has_free_unit(&queue.group) && !has_ended;
-        let due = queue.entries.iter().filter(|place| place.status == Admitted && place.expires_at <= now);
+        let due = queue.entries.iter().filter(|entry| entry.status == Admitted && entry.expires_at <= now);
         let ended = due.map(|QueueEntry { buyer, serve_order, .. }| {
             let has_hold = !self.live_reservations(buyer, |id| id.group() == &*queue.group).is_empty();
             (buyer.clone(), has_hold, !matches!(serve_order, ServeOrder::Presale(_)))
@@ -387,7 +396,7 @@ impl ModelShard {
         let state = self.queue_state(&self.waiting_lists.queues[index]);
         let (now, queue) = (self.now, &mut self.waiting_lists.queues[index]);
         let is_finished = matches!(state, QueueState::SoldOut | QueueState::Ended);
-        if queue.count(Waiting) > 0 {
+        if queue.count_with_status(Waiting) > 0 {
             self.edge_cases.push(format!("buyer waits while the queue is {state:?}"));
             if queue.finished_at.is_some() && state == QueueState::Admitting {
                 self.edge_cases.push("queue resumes after a sell-out".into());
@@ -395,11 +404,11 @@ impl ModelShard {
         }
         queue.finished_at = is_finished.then(|| queue.finished_at.unwrap_or(now));
         let is_abandoned = queue.finished_at.is_some_and(|at| add_millis(at, LIST_RETENTION_MS) <= now);
-        let is_due = |place: &mut QueueEntry| {
-            if place.status == Waiting { is_abandoned } else { place.expires_at <= now }
+        let is_due = |entry: &mut QueueEntry| {
+            if entry.status == Waiting { is_abandoned } else { entry.expires_at <= now }
         };
         let purged = queue.entries.extract_if(.., is_due);
-        self.edge_cases.extend(purged.map(|place| format!("place is purged while {:?}", place.status)));
+        self.edge_cases.extend(purged.map(|entry| format!("place is purged while {:?}", entry.status)));
     }
 }
 

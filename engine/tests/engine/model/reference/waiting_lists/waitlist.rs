@@ -57,7 +57,7 @@ impl ModelShard {
         self.waitlist(product)?.entries.iter().find(|entry| entry.buyer == *buyer)
     }
 
-    fn open_entry(&self, product: &ProductId, buyer: &BuyerId) -> Option<&WaitlistEntry> {
+    fn active_waitlist_entry(&self, product: &ProductId, buyer: &BuyerId) -> Option<&WaitlistEntry> {
         self.waitlist_entry(product, buyer).filter(|entry| entry.ended_at.is_none())
     }
 
@@ -87,7 +87,7 @@ impl ModelShard {
 
     pub(super) fn check_join_waitlist(&self, id: &ProductId, buyer: &BuyerId, quantity: u32) -> RefusalOr {
         self.check_product_and_quantity(id, quantity)?;
-        if let Some(entry) = self.open_entry(id, buyer) {
+        if let Some(entry) = self.active_waitlist_entry(id, buyer) {
             return require(entry.quantity == quantity, list_conflict(WaitingListConflict::EntryExists));
         }
         let product = &self.products[id];
@@ -120,14 +120,16 @@ impl ModelShard {
         let refusal = Refusal::NotAdmitted(self.mode(group));
         if let Some(queue) = self.queue(group) {
             let is_sold_out = self.queue_state(queue) == QueueState::SoldOut;
-            let turn = queue.serve_order_of(buyer).filter(|turn| !matches!(turn, ServeOrder::Unshuffled(_)));
+            let queue_order =
+                queue.serve_order_of(buyer).filter(|turn| !matches!(turn, ServeOrder::Unshuffled(_)));
             let mut entries = self.waitlist(product).into_iter().flat_map(Waitlist::waiting_entries);
-            let has_later_buyer = entries.any(|entry| turn.is_some_and(|turn| entry.serve_order > turn));
+            let has_later_buyer =
+                entries.any(|entry| queue_order.is_some_and(|turn| entry.serve_order > turn));
             return match queue.status_of(buyer) {
                 Some(Admitted) => Ok(queue.serve_order_of(buyer)),
                 Some(Waiting) if is_sold_out || has_later_buyer => Ok(queue.serve_order_of(buyer)),
                 Some(EntryStatus::Done | EntryStatus::Expired)
-                    if is_sold_out || queue.count(Waiting) == 0 =>
+                    if is_sold_out || queue.count_with_status(Waiting) == 0 =>
                 {
                     Ok(None)
                 }
@@ -142,10 +144,10 @@ impl ModelShard {
     }
 
     pub(super) fn join_waitlist(&mut self, product: &ProductId, buyer: &BuyerId, quantity: u32) {
-        if self.open_entry(product, buyer).is_none() {
-            let turn = self.inherited_serve_order(product, buyer).expect("it was validated");
+        if self.active_waitlist_entry(product, buyer).is_none() {
+            let queue_order = self.inherited_serve_order(product, buyer).expect("it was validated");
             self.edge_cases.push(format!("waitlist is joined in mode {:?}", self.mode(product.group())));
-            self.add_to_waitlist((product, quantity), buyer, turn);
+            self.add_to_waitlist((product, quantity), buyer, queue_order);
         }
     }
 
@@ -153,7 +155,7 @@ impl ModelShard {
         &mut self,
         (product, quantity): (&ProductId, u32),
         buyer: &BuyerId,
-        turn: Option<ServeOrder>,
+        queue_order: Option<ServeOrder>,
     ) {
         if self.waitlist(product).is_none() {
             self.waiting_lists.next_id();
@@ -165,7 +167,7 @@ impl ModelShard {
         }
         let list =
             self.waiting_lists.waitlists.iter_mut().find(|list| list.product == *product).expect("it exists");
-        let (buyer, serve_order) = (buyer.clone(), turn.unwrap_or(ServeOrder::Last(list.join_count)));
+        let (buyer, serve_order) = (buyer.clone(), queue_order.unwrap_or(ServeOrder::Last(list.join_count)));
         if list.waiting_entries().any(|other| other.serve_order > serve_order) {
             self.edge_cases.push("waitlist keeps the order of the queue".into());
         }
@@ -184,13 +186,13 @@ impl ModelShard {
 
     /// Checks that the buyer may leave the waitlist. Leaving cancels an offered hold, so it is refused while
     /// that hold is being paid for.
-    pub(super) fn check_decline(&self, entry: &EntryView) -> RefusalOr {
+    pub(super) fn check_leave_waitlist(&self, entry: &EntryView) -> RefusalOr {
         let Some(id) = entry.reservation.filter(|_| entry.status == Offered) else { return Ok(()) };
         first_refusal(|refusals| check_status(&self.reservations[&id], &[ReservationStatus::Held], refusals))
     }
 
     pub(super) fn leave_waitlist(&mut self, product: &ProductId, buyer: &BuyerId) {
-        if let Some(offer) = self.open_entry(product, buyer).and_then(|entry| entry.reservation) {
+        if let Some(offer) = self.active_waitlist_entry(product, buyer).and_then(|entry| entry.reservation) {
             self.cancel(offer);
             self.edge_cases.push("leaving cancels an offer".into());
         }
@@ -227,7 +229,7 @@ impl ModelShard {
                 }
                 self.make_offer(index, position);
             }
-            self.purge_entries(index);
+            self.purge_waitlist_entries(index);
         }
     }
 
@@ -256,7 +258,7 @@ impl ModelShard {
         self.end_offer(id);
     }
 
-    fn purge_entries(&mut self, index: usize) {
+    fn purge_waitlist_entries(&mut self, index: usize) {
         let (now, sale_end) = (self.now, self.sale_end(&self.waiting_lists.waitlists[index].product));
         let is_due = |entry: &mut WaitlistEntry| match entry.status {
             Waiting => sale_end.is_some_and(|at| add_millis(at, LIST_RETENTION_MS) <= now),

@@ -1,0 +1,38 @@
+//! Builds commands for the queue, waitlist or lottery draw of the benchmark fixture's first product.
+
+use engine::waiting_lists::{JoinRequest, QueueSettings, SaleMode, WaitingListCommand};
+use engine::{BuyerId, Command, DurationMillis, limits};
+
+use super::fixture::parse_text;
+
+pub(crate) const GROUP_ID: &str = "shoe-0";
+pub(crate) const PRODUCT_ID: &str = "shoe-0.42";
+
+/// Returns a 16-byte id.
+pub(crate) fn buyer_id(number: u64) -> BuyerId {
+    parse_text(&format!("{number:016}"))
+}
+
+pub(crate) fn waiting_list_command(command: WaitingListCommand) -> Command {
+    Command::WaitingList(Box::new(command))
+}
+
+pub(crate) fn join_command(number: u64, request: JoinRequest) -> Command {
+    waiting_list_command(WaitingListCommand::Join(buyer_id(number), request))
+}
+
+pub(crate) fn set_sale_mode_command(mode: SaleMode) -> Command {
+    waiting_list_command(WaitingListCommand::SetMode { group: parse_text(GROUP_ID), mode, force: false })
+}
+
+pub(crate) fn queue_settings(max_active: u32) -> QueueSettings {
+    QueueSettings {
+        max_active,
+        admit_per_minute: None,
+        admission_duration: DurationMillis::from_secs(300),
+        opens_at: None,
+        max_waiting: limits::WAITING_LIST_ENTRIES_MAX,
+        paused: false,
+        message: None,
+    }
+}

@@ -1,0 +1,290 @@
+//! Decides whether a reservation request ([`ReservationAttempt`]) can be granted. The leader runs these
+//! checks before it proposes the request, and every replica runs them when it applies the request.
+
+use crate::lanes::home_lane;
+use crate::shard::Shard;
+use crate::state::product::Product;
+use crate::state::{StorageSlot, hashing};
+use crate::types::command::{ReservationAttempt, Reserve};
+use crate::types::limits::{LISTED_HOLDS_MAX, QUANTITY_MAX};
+use crate::types::{BuyerId, ConflictState, InvalidField, PaymentMode, Refusal, ReservationId};
+
+/// The keyed hash of a buyer's id, and the index of the buyer's record if the shard already stores one.
+#[derive(Clone, Copy)]
+pub(in crate::shard) struct BuyerLookup {
+    pub(super) hash: u64,
+    pub(in crate::shard) slot: Option<StorageSlot>,
+}
+
+/// Looks up the request's buyer. `hash` is the keyed hash of the buyer's id, if already computed.
+pub(in crate::shard) fn find_buyer(
+    shard: &Shard,
+    secret: &[u8; 16],
+    command: &Reserve,
+    hash: Option<u64>,
+) -> BuyerLookup {
+    let compute_hash = || hashing::hash_text(secret, &command.buyer);
+    debug_assert!(
+        hash.is_none_or(|hash| hash == compute_hash()),
+        "the precomputed hash must match the buyer"
+    );
+    let hash = hash.unwrap_or_else(compute_hash);
+    BuyerLookup { hash, slot: shard.buyers.find(hash, &command.buyer) }
+}
+
+/// Validates the request and looks up its product. A refusal from this function takes precedence over one
+/// from [`check_reservable`].
+pub(in crate::shard) fn find_product(
+    shard: &Shard,
+    secret: &[u8; 16],
+    attempt: &ReservationAttempt<'_>,
+) -> Result<StorageSlot, Refusal> {
+    let command = attempt.reserve;
+    if !(1..=QUANTITY_MAX).contains(&command.quantity) {
+        return Err(Refusal::Invalid(InvalidField::Quantity));
+    }
+    let slot = shard.products.find(secret, &command.product).ok_or(Refusal::NotFound)?;
+    let Product { terms, lane, .. } = shard.products.at(slot);
+    // A product's stock can be split into lanes, each on a different shard. A buyer may use only one of them,
+    // the home lane. Otherwise no shard could enforce the buyer's purchase limits exactly.
+    if lane
+        .as_ref()
+        .is_some_and(|lane| lane.index != home_lane(&command.product, &command.buyer, terms.lane_count))
+    {
+        return Err(Refusal::WrongLane { lane_count: terms.lane_count });
+    }
+    if command.order_immediately && !attempt.has_payment_params && terms.payment_mode == PaymentMode::Provider
+    {
+        return Err(Refusal::Invalid(InvalidField::PaymentMethod));
+    }
+    Ok(slot)
+}
+
+/// Runs the checks that come after [`find_product`]: admission by a queue or lottery, sale status, buyer
+/// limits, stock and conflicts.
+pub(in crate::shard) fn check_reservable(
+    shard: &Shard,
+    attempt: &ReservationAttempt<'_>,
+    product: StorageSlot,
+    buyer: BuyerLookup,
+) -> Result<Availability, Refusal> {
+    let quantity = attempt.reserve.quantity;
+    if let Some(expected) = attempt.expected_amount {
+        check_expected_amount(
+            expected,
+            shard.products.at(product).terms.price.amount.saturating_mul(u64::from(quantity)),
+        )?;
+    }
+    let (allowance, group_allowance) =
+        check_can_take_units(shard, product, (&attempt.reserve.buyer, buyer.slot), quantity)?;
+    check_conflicts(shard, attempt, product)?;
+    let group = group_allowance.map(|_| shard.usage_key(product).group);
+    let claim = StockClaim::new(quantity, product, group, buyer.hash);
+    Ok(Availability {
+        available: shard.products.at(product).stock.available,
+        allowance,
+        group_allowance,
+        claim,
+    })
+}
+
+/// Checks that the buyer can take `quantity` more units of the product now. Returns the buyer's allowances
+/// (units left under the purchase limits) for the product and for its product group.
+#[inline]
+pub(super) fn check_can_take_units(
+    shard: &Shard,
+    product: StorageSlot,
+    (buyer_id, buyer): (&BuyerId, Option<StorageSlot>),
+    quantity: u32,
+) -> Result<(u64, Option<u64>), Refusal> {
+    let Product { stock, tracking, .. } = shard.products.at(product);
+    let mut available = stock.available;
+    if tracking.has_waiting_lists {
+        shard.check_admitted(product, buyer_id)?;
+        available = shard.unclaimed_units(product);
+    }
+    check_sale_open(shard, product)?;
+    let allowances = check_limits(shard, product, buyer, quantity)?;
+    if available < u64::from(quantity) {
+        return Err(Refusal::SoldOut {
+            available,
+            may_become_available: stock.held > 0 || available < stock.available,
+        });
+    }
+    Ok(allowances)
+}
+
+/// Checks the buyer's limits for the product and for its group, and returns both allowances.
+#[inline]
+pub(in crate::shard) fn check_limits(
+    shard: &Shard,
+    product: StorageSlot,
+    buyer: Option<StorageSlot>,
+    quantity: u32,
+) -> Result<(u64, Option<u64>), Refusal> {
+    Ok((
+        check_product_allowance(shard, quantity, product, buyer)?,
+        check_group_allowance(shard, quantity, product, buyer)?,
+    ))
+}
+
+/// Refuses a payment whose total differs from the amount that the buyer agreed to.
+pub(super) fn check_expected_amount(expected: u64, amount: u64) -> Result<(), Refusal> {
+    if expected == amount { Ok(()) } else { Err(Refusal::AmountMismatch { amount }) }
+}
+
+#[inline]
+pub(in crate::shard) fn check_sale_open(shard: &Shard, product: StorageSlot) -> Result<(), Refusal> {
+    let product = shard.products.at(product);
+    let terms = &product.terms;
+    if shard.now < terms.opens_at {
+        return Err(Refusal::SaleNotStarted { opens_at: terms.opens_at });
+    }
+    if product.paused || product.frozen {
+        return Err(Refusal::SalePaused);
+    }
+    if product.archived || terms.closes_at.is_some_and(|closes_at| shard.now >= closes_at) {
+        return Err(Refusal::SaleEnded);
+    }
+    Ok(())
+}
+
+/// Returns how many more units of the product the buyer may reserve, or refuses if the request exceeds that.
+fn check_product_allowance(
+    shard: &Shard,
+    quantity: u32,
+    product: StorageSlot,
+    buyer: Option<StorageSlot>,
+) -> Result<u64, Refusal> {
+    let limit = shard.products.at(product).terms.max_per_buyer;
+    let usage_key = shard.usage_key(product);
+    let units = buyer.map_or(0, |buyer| shard.buyers.units_of_product(buyer, usage_key));
+    let allowance = u64::from(limit.saturating_sub(units));
+    if allowance >= u64::from(quantity) {
+        return Ok(allowance);
+    }
+    let holds =
+        buyer.into_iter().flat_map(|buyer| shard.buyers.live_reservations_of_product(buyer, usage_key));
+    Err(Refusal::LimitReached {
+        limit,
+        is_group_limit: false,
+        live_reservations: hold_ids_for_refusal(shard, holds),
+    })
+}
+
+/// Like [`check_product_allowance`], but for the product group's limit. Returns `None` if there is no such
+/// limit.
+fn check_group_allowance(
+    shard: &Shard,
+    quantity: u32,
+    product: StorageSlot,
+    buyer: Option<StorageSlot>,
+) -> Result<Option<u64>, Refusal> {
+    let Some(limit) = shard.products.at(product).terms.max_per_buyer_in_group else { return Ok(None) };
+    let group = shard.usage_key(product).group;
+    let units = buyer.map_or(0, |buyer| shard.buyers.units_of_group(buyer, group));
+    let allowance = u64::from(limit).saturating_sub(units);
+    if allowance >= u64::from(quantity) {
+        return Ok(Some(allowance));
+    }
+    let holds = buyer.into_iter().flat_map(|buyer| shard.buyers.live_reservations_of_group(buyer, group));
+    Err(Refusal::LimitReached {
+        limit,
+        is_group_limit: true,
+        live_reservations: hold_ids_for_refusal(shard, holds),
+    })
+}
+
+fn hold_ids_for_refusal(shard: &Shard, holds: impl Iterator<Item = StorageSlot>) -> Vec<ReservationId> {
+    holds.take(LISTED_HOLDS_MAX).map(|slot| shard.reservations.at(slot).id).collect()
+}
+
+/// Checks that the request's reservation id and order id are unused. If the request asks for an immediate
+/// order, also checks that the product needs no payment, or that the payment provider can charge a payment
+/// method given in the request.
+fn check_conflicts(
+    shard: &Shard,
+    attempt: &ReservationAttempt<'_>,
+    product: StorageSlot,
+) -> Result<(), Refusal> {
+    let command = attempt.reserve;
+    let product = shard.products.at(product);
+    let becomes_order = match product.terms.payment_mode {
+        PaymentMode::None => true,
+        PaymentMode::Provider => attempt.has_payment_params,
+        PaymentMode::External => false,
+    };
+    if (command.order_immediately || attempt.has_payment_params) && !becomes_order {
+        return Err(product.payment_mode_mismatch(shard.now));
+    }
+    if attempt.has_payment_params
+        && product.terms.payment_mode == PaymentMode::Provider
+        && product.details.require_charges
+    {
+        return Err(Refusal::Conflict(ConflictState::ChargesRequired));
+    }
+    if let Some(slot) = shard.reservations.find(command.reservation) {
+        return Err(Refusal::Conflict(ConflictState::Reservation(shard.reservations.at(slot).status)));
+    }
+    if becomes_order { super::order::check_order_id_unused(shard, command.order) } else { Ok(()) }
+}
+
+impl Shard {
+    /// Returns the availability for a command that takes `units` of a product's stock. Unlike
+    /// [`Shard::check_attempt`], it checks nothing and applies no buyer limit. Returns `None` if the product
+    /// is unknown.
+    pub fn stock_availability(&self, product: &str, units: u32) -> Option<Availability> {
+        let slot = self.products.find(self.secret.as_ref()?, product)?;
+        Some(Availability {
+            available: self.products.at(slot).stock.available,
+            allowance: u64::MAX,
+            group_allowance: None,
+            claim: StockClaim::new(units, slot, None, 0),
+        })
+    }
+}
+
+/// The stock and the buyer's allowances in the applied state, before the reservation request is counted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Availability {
+    pub available: u64,
+    /// The units of the product that the buyer may still reserve.
+    pub allowance: u64,
+    /// The units that the buyer may still reserve across the group, if the group is limited.
+    pub group_allowance: Option<u64>,
+    pub claim: StockClaim,
+}
+
+/// The units that a reservation request takes from the product's stock and from the buyer's allowances. The
+/// leader sums the claims of uncommitted requests, so that it does not propose more than the stock and the
+/// limits allow.
+///
+/// The hashes are the keys of those sums, and are valid until the shard is reloaded from a snapshot. Clients
+/// cannot make the hashes of two buyers collide.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StockClaim {
+    pub units: u32,
+    /// The hash of the product.
+    pub product_hash: u64,
+    /// The hash of the product and the buyer.
+    pub product_buyer_hash: u64,
+    /// The hash of the product group and the buyer, or `None` if the product has no group limit. With `None`,
+    /// the units still count towards any group limit that other products of the group set, but the leader's
+    /// sums omit them. A request that the leader proposed may therefore still be refused when it is applied.
+    pub group_buyer_hash: Option<u64>,
+}
+
+impl StockClaim {
+    /// `group` is set if the product has a group limit.
+    fn new(units: u32, product: StorageSlot, group: Option<u32>, buyer_hash: u64) -> StockClaim {
+        let hash_of = |kind: u64, number: u32| hashing::hash_random_bits(kind << 32 | u64::from(number));
+        let by_buyer = |hash: u64| hashing::hash_random_bits(buyer_hash ^ hash);
+        let product_hash = hash_of(1, product);
+        StockClaim {
+            units,
+            product_hash,
+            product_buyer_hash: by_buyer(product_hash),
+            group_buyer_hash: group.map(|group| by_buyer(hash_of(2, group))),
+        }
+    }
+}

@@ -1,0 +1,213 @@
+//! Updates an order from a fresh read of its payment at the payment provider. Such a read is called a sync.
+//! It finds refunds made in the provider's dashboard and disputes opened by the buyer's bank.
+//!
+//! A provider event only requests a sync, so repeated or reordered events do no harm. Refunds are matched by
+//! the provider's refund id, and their status only advances. Syncs and the results of single refund calls can
+//! therefore be applied in any order.
+//!
+//! The result of a failed refund call has no provider id. The failure may belong to an earlier leader's call,
+//! while another call created the refund. Every recorded failure is therefore followed by a sync. If the sync
+//! shows that the refund has not failed, the original record stays failed, and the refund gets a new record
+//! as if it had been made directly at the provider.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{InvalidTransition, TransitionResult};
+use crate::shard::context::ApplyContext;
+use crate::state::refund::{ProviderRefund, Refund, RefundOrigin};
+use crate::state::{StorageSlot, hashing};
+use crate::types::limits::DISPUTES_MAX;
+use crate::types::saga::{ObservedPayment, ObservedRefund};
+use crate::types::view::{CaptureStatus, Dispute, DisputeView, RefundStatus};
+use crate::types::{EventPayload, RefundId};
+
+/// A refund as read from the provider, and the local records that it updates.
+struct RefundUpdate<'a> {
+    observed: &'a ObservedRefund,
+    /// The existing record of the refund.
+    slot: Option<StorageSlot>,
+    /// A failed record that has the provider id of this refund, although this refund has not failed.
+    mislinked_slot: Option<StorageSlot>,
+    /// The recorded or the observed status, whichever is later in the order pending, succeeded, failed.
+    status: RefundStatus,
+}
+
+impl ApplyContext<'_> {
+    /// Requests a read of the order's payment. Does nothing under state machine version 1, which has no
+    /// syncs.
+    pub(in crate::shard) fn request_payment_sync(&mut self, order: StorageSlot) {
+        if self.is_state_machine_v2() {
+            self.shard.change_provider_payment(order, |payment| {
+                payment.changes_at_provider_mut().sync_requests.increment()
+            });
+        }
+    }
+
+    /// Applies `payment`, as read from the provider. Sync requests are numbered, and `last_covered_request`
+    /// is the last one made before the read started.
+    pub(in crate::shard) fn apply_payment_sync(
+        &mut self,
+        slot: StorageSlot,
+        payment: &ObservedPayment,
+        last_covered_request: u64,
+    ) -> TransitionResult {
+        let order = self.shard.orders.at(slot);
+        let is_requested = order
+            .changes_at_provider()
+            .is_some_and(|changes| changes.sync_requests.is_advanced_by(last_covered_request));
+        let (total, before) = (order.amount, (order.status, order.refunded_amount, order.restocked));
+        let covers_all_requests =
+            order.pending_sync_request().is_some_and(|request| last_covered_request >= request);
+        let paid = payment.captured_amount.min(total);
+        let updates = self.match_refunds(slot, &payment.refunds, covers_all_requests);
+        // The provider never refunds more than it captured. If the refunds add up to more, the read is out
+        // of date: one of its refunds has since failed and been replaced.
+        if !is_requested
+            || order.capture_status() != CaptureStatus::Captured
+            || paid == 0
+            || self.refunded_amount_after(slot, &updates) > paid
+        {
+            return Err(InvalidTransition);
+        }
+        self.shard.change_provider_payment(slot, |stored_payment| {
+            let changes_at_provider = stored_payment.changes_at_provider_mut();
+            changes_at_provider.uncaptured_amount = total - paid;
+            changes_at_provider.sync_requests.mark_polled(last_covered_request);
+        });
+        // Apply failures first, so that the order never appears fully refunded in between and is restocked in
+        // error.
+        let (failures, others): (Vec<_>, Vec<_>) =
+            updates.iter().partition(|update| update.status == RefundStatus::Failed);
+        let is_unrecorded = |update: &&RefundUpdate<'_>| {
+            update.slot.is_some_and(|slot| self.shard.refunds.at(slot).status() != RefundStatus::Failed)
+        };
+        if !covers_all_requests && failures.iter().any(is_unrecorded) {
+            // The read for the latest sync request may have finished before these refunds failed, so request
+            // another read.
+            self.request_payment_sync(slot);
+        }
+        failures.into_iter().chain(others).for_each(|update| self.update_refund(slot, update));
+        self.shard.change_order(slot, |order| order.set_refunded(order.refunded_amount));
+        self.restock_if_due(slot);
+        let order = self.shard.orders.at(slot);
+        if (order.status, order.refunded_amount, order.restocked) != before {
+            self.emit_order_event(slot);
+        }
+        payment.disputes.iter().for_each(|dispute| self.update_dispute(slot, dispute));
+        Ok(())
+    }
+
+    /// Pairs each observed refund with the record that has the same provider id. Failing that, uses the
+    /// record that requested the refund and has no provider id yet. `covers_all_requests` means that the read
+    /// started after the latest sync request, and thus after every recorded failure.
+    fn match_refunds<'a>(
+        &self,
+        order: StorageSlot,
+        observed: &'a [ObservedRefund],
+        covers_all_requests: bool,
+    ) -> Vec<RefundUpdate<'a>> {
+        let (mut by_provider_id, mut unlinked_by_refund_id) = (BTreeMap::new(), BTreeMap::new());
+        for slot in self.shard.refunds.iter_for_order(order, None) {
+            let refund = self.shard.refunds.at(slot);
+            if let Some(id) = refund.provider.as_ref().and_then(|provider| provider.id.as_ref()) {
+                by_provider_id.insert(id, slot);
+            } else if !refund.is_refused() {
+                unlinked_by_refund_id.insert(refund.id, slot);
+            }
+        }
+        let mut seen_provider_ids = BTreeSet::new();
+        let distinct = observed.iter().filter(|observed| seen_provider_ids.insert(&observed.id));
+        let update = |observed: &'a ObservedRefund| {
+            let slot = by_provider_id
+                .get(&observed.id)
+                .copied()
+                .or_else(|| unlinked_by_refund_id.remove(&observed.own_refund_id?));
+            let mislinked_slot = slot.filter(|&slot| {
+                let refund = self.shard.refunds.at(slot);
+                covers_all_requests
+                    && observed.status != RefundStatus::Failed
+                    && refund.status() == RefundStatus::Failed
+                    && refund.origin() != RefundOrigin::AtProvider
+            });
+            let slot = slot.filter(|_| mislinked_slot.is_none());
+            let status = match (slot.map(|slot| self.shard.refunds.at(slot).status()), observed.status) {
+                (Some(recorded @ RefundStatus::Failed), _) | (Some(recorded), RefundStatus::Pending) => {
+                    recorded
+                }
+                (_, observed) => observed,
+            };
+            RefundUpdate { observed, slot, mislinked_slot, status }
+        };
+        distinct.map(update).collect()
+    }
+
+    /// Returns the order's refunded amount once `updates` are applied.
+    fn refunded_amount_after(&self, order: StorageSlot, updates: &[RefundUpdate<'_>]) -> u64 {
+        let recorded = updates.iter().filter_map(|update| Some(self.shard.refunds.at(update.slot?)));
+        let replaced =
+            recorded.filter(|refund| refund.status() == RefundStatus::Succeeded).map(|refund| refund.amount);
+        let succeeded = updates.iter().filter(|update| update.status == RefundStatus::Succeeded);
+        let others = replaced.fold(self.shard.orders.at(order).refunded_amount, u64::saturating_sub);
+        succeeded.map(|update| update.observed.amount).fold(others, u64::saturating_add)
+    }
+
+    fn update_refund(&mut self, order: StorageSlot, update: &RefundUpdate<'_>) {
+        let &RefundUpdate { observed, slot, mislinked_slot, status } = update;
+        if let Some(failed) = mislinked_slot {
+            self.change_provider_refund(failed, |refund| refund.id = None);
+        }
+        let is_new = slot.is_none();
+        let slot = slot.unwrap_or_else(|| self.add_refund_made_at_provider(order, observed));
+        let refund = self.shard.refunds.at(slot);
+        let (old_status, is_resized) = (refund.status(), refund.amount != observed.amount);
+        self.change_provider_refund(slot, |refund| refund.id = Some(observed.id.clone()));
+        if is_resized {
+            self.set_refund_amount(slot, observed.amount);
+        }
+        if status != old_status {
+            self.finish_refund(
+                slot,
+                status,
+                observed.error.as_ref().filter(|_| status == RefundStatus::Failed),
+            );
+        } else if is_new || is_resized {
+            self.emit_refund_event(slot);
+        }
+    }
+
+    /// Adds a pending record for a refund that was made at the provider. The record's id is derived from the
+    /// provider's refund id, because a replicated state machine cannot use randomness.
+    fn add_refund_made_at_provider(&mut self, order: StorageSlot, observed: &ObservedRefund) -> StorageSlot {
+        let (created_at, amount) = (self.now(), observed.amount);
+        let hash = hashing::hash_text(&self.shard.secret.unwrap_or_default(), &observed.id);
+        let mut ids =
+            (0..).map(|offset| RefundId::new(self.shard.id, created_at.0, hash.wrapping_add(offset)));
+        let id = ids.find(|&id| self.shard.refunds.find(id).is_none()).unwrap_or_default();
+        self.shard.change_provider_payment(order, |payment| {
+            payment.pending_refund_amount = payment.pending_refund_amount.saturating_add(amount)
+        });
+        let provider = Some(Box::new(ProviderRefund::new(RefundOrigin::AtProvider)));
+        self.shard.add_refund(Refund { id, created_at, amount, order, wants_restock: false, provider })
+    }
+
+    fn update_dispute(&mut self, order: StorageSlot, dispute: &Dispute) {
+        let disputes = self.shard.orders.at(order).disputes();
+        let index = disputes.iter().position(|known| known.id == dispute.id).unwrap_or(disputes.len());
+        if disputes.get(index) == Some(dispute) || index >= DISPUTES_MAX {
+            return;
+        }
+        self.shard.change_provider_payment(order, |payment| {
+            let disputes = &mut payment.changes_at_provider_mut().disputes;
+            match disputes.get_mut(index) {
+                Some(known) => *known = dispute.clone(),
+                None => disputes.push(dispute.clone()),
+            }
+        });
+        self.emit(|shard| {
+            EventPayload::Dispute(Box::new(DisputeView {
+                dispute: dispute.clone(),
+                order: shard.order_view(order),
+            }))
+        });
+    }
+}

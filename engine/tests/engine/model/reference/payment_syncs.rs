@@ -1,0 +1,177 @@
+//! Models payment syncs in the reference model. A sync reads an order's captured amount, refunds and disputes
+//! from the payment provider. Commands request a sync, and a later report delivers what it read.
+
+use engine::command::PaymentChanged;
+use engine::saga::{ObservedPayment, ObservedRefund, PaymentTaskReport};
+use engine::view::{CaptureStatus, RefundStatus};
+use engine::{ConflictState, EventPayload, OrderId, RefundId, Refusal};
+
+use super::model_shard::ModelShard;
+use super::payment_reports::insert_recent_event;
+use super::records::{Order, OrderPayment, Refund};
+use super::refunds::matching_capture;
+use super::refusals::Refusals;
+
+/// A refund and its id. A refund made directly at the provider has no id until a sync records it.
+type SyncedRefund = (Option<RefundId>, Refund);
+
+impl ModelShard {
+    pub(crate) fn order_mut(&mut self, id: OrderId) -> &mut Order {
+        self.orders.get_mut(&id).expect("the record exists")
+    }
+
+    pub(crate) fn request_sync(&mut self, order: OrderId) {
+        self.order_mut(order).syncs_requested += u64::from(self.is_state_machine_v2);
+    }
+
+    /// Returns the orders that wait for a sync, each with the number of syncs requested for it so far.
+    pub(crate) fn pending_syncs(&self) -> Vec<(OrderId, u64)> {
+        let captured =
+            self.orders.iter().filter(|(_, order)| order.capture_status() == CaptureStatus::Captured);
+        let pending = captured.filter(|(_, order)| order.syncs_requested > order.syncs_covered);
+        pending.map(|(&id, order)| (id, order.syncs_requested)).collect()
+    }
+
+    pub(crate) fn order_of_event(&self, event: &PaymentChanged) -> Option<OrderId> {
+        let is_match = |order: &Order| {
+            order.reservation == event.reservation
+                && matches!(&order.payment, OrderPayment::Provider { intent, .. } if *intent == event.intent)
+        };
+        self.orders.iter().find(|(_, order)| is_match(order)).map(|(&id, _)| id)
+    }
+
+    pub(crate) fn check_sync_request(&self, id: Option<OrderId>, refusals: &mut Refusals) {
+        let Some((&id, order)) = id.and_then(|id| self.orders.get_key_value(&id)) else {
+            return refusals.add(Refusal::NotFound);
+        };
+        let has_payment = matches!(order.capture_status(), CaptureStatus::Pending | CaptureStatus::Captured);
+        refusals
+            .add_if(!has_payment, Refusal::Conflict(ConflictState::NoProviderPayment(self.order_status(id))));
+    }
+
+    pub(crate) fn apply_payment_changed(&mut self, event: &PaymentChanged) {
+        let order = self.order_of_event(event).expect("existence was checked earlier");
+        if insert_recent_event(&mut self.order_mut(order).recent_event_ids, &event.event) {
+            self.request_sync(order);
+        } else {
+            self.edge_cases.push("duplicate event about an order".into());
+        }
+    }
+
+    pub(crate) fn check_sync_report(
+        &self,
+        report: &PaymentTaskReport,
+        payment: &ObservedPayment,
+        refusals: &mut Refusals,
+    ) {
+        let order = self.orders.get(&payment.order).filter(|order| matching_capture(order, report).is_some());
+        let Some(order) = order else { return refusals.add(Refusal::NotFound) };
+        let covers_request = report.last_seen_event.min(order.syncs_requested) > order.syncs_covered;
+        let paid = payment.captured_amount.min(order.price.amount);
+        let refunds = self.synced_refunds(report, payment);
+        let succeeded = refunds.iter().filter(|(_, refund)| refund.status == RefundStatus::Succeeded);
+        let fits = paid > 0 && succeeded.map(|(_, refund)| refund.amount).sum::<u64>() <= paid;
+        let is_valid = order.capture_status() == CaptureStatus::Captured && covers_request && fits;
+        refusals.add_if(!is_valid, Refusal::Conflict(ConflictState::Order(self.order_status(payment.order))));
+    }
+
+    pub(crate) fn apply_sync_report(&mut self, report: &PaymentTaskReport, payment: &ObservedPayment) {
+        let mut has_new_failure = false;
+        for (id, refund) in self.synced_refunds(report, payment) {
+            match id.map(|id| &self.refunds[&id]) {
+                None => self.edge_cases.push(format!("outside refund is {:?}", refund.status)),
+                Some(old) => {
+                    has_new_failure |=
+                        old.status != RefundStatus::Failed && refund.status == RefundStatus::Failed;
+                    self.edge_cases.extend(refund_change_label(old, &refund));
+                }
+            }
+            let id = id.unwrap_or_else(|| self.discovered_refund_id(&refund));
+            self.refunds.insert(id, refund);
+        }
+        let order = self.order_mut(payment.order);
+        order.paid_amount = payment.captured_amount.min(order.price.amount);
+        order.syncs_covered = report.last_seen_event.min(order.syncs_requested);
+        // Request another sync, because a sync that is still under way may have started before the refund
+        // failed.
+        order.syncs_requested += u64::from(has_new_failure && order.syncs_covered < order.syncs_requested);
+        for dispute in &payment.disputes {
+            match order.disputes.iter_mut().find(|recorded| recorded.id == dispute.id) {
+                Some(recorded) => *recorded = dispute.clone(),
+                None => order.disputes.push(dispute.clone()),
+            }
+        }
+        self.edge_cases
+            .extend(payment.disputes.iter().map(|dispute| format!("dispute is {}", dispute.status)));
+        self.restock_if_due(payment.order);
+    }
+
+    /// Returns all refunds of the order as they will be once the sync's report is applied.
+    fn synced_refunds(&self, report: &PaymentTaskReport, payment: &ObservedPayment) -> Vec<SyncedRefund> {
+        let covers_all_requests = report.last_seen_event >= self.orders[&payment.order].syncs_requested;
+        let recorded = self.refunds.iter().filter(|(_, refund)| refund.order == payment.order);
+        let mut refunds: Vec<SyncedRefund> =
+            recorded.map(|(&id, refund)| (Some(id), refund.clone())).collect();
+        for observed in &payment.refunds {
+            let has_provider_id = |refund: &Refund| refund.provider_id.as_ref() == Some(&observed.id);
+            // If the sync started after the latest sync request, it is newer than any recorded refund
+            // failure. If it shows this provider refund as not failed, the recorded failure belongs to a
+            // different refund request, so remove the provider's id from the failed refund.
+            if covers_all_requests && observed.status != RefundStatus::Failed {
+                let own =
+                    refunds.iter_mut().map(|(_, refund)| refund).filter(|refund| !refund.is_made_at_provider);
+                own.filter(|refund| has_provider_id(refund) && refund.status == RefundStatus::Failed)
+                    .for_each(|refund| refund.provider_id = None);
+            }
+            let is_request = |(id, refund): &SyncedRefund| {
+                *id == observed.own_refund_id
+                    && refund.provider_id.is_none()
+                    && refund.status != RefundStatus::Failed
+            };
+            let index = refunds.iter().position(|(_, refund)| has_provider_id(refund));
+            let index = index.or_else(|| refunds.iter().position(is_request)).unwrap_or_else(|| {
+                let refund = Refund {
+                    is_made_at_provider: true,
+                    ..self.pending_refund(payment.order, observed.amount)
+                };
+                refunds.push((None, refund));
+                refunds.len() - 1
+            });
+            update_from_observed(&mut refunds[index].1, observed);
+        }
+        refunds
+    }
+
+    /// Returns the id that the engine's events gave to a newly discovered refund that was made directly at
+    /// the provider. Returns a default id if there is no such event.
+    fn discovered_refund_id(&self, refund: &Refund) -> RefundId {
+        let mut new = self.engine_events.iter().filter_map(|payload| match payload {
+            EventPayload::Refund(view) if !self.refunds.contains_key(&view.id) => Some(view),
+            _ => None,
+        });
+        let published = new.find(|view| (view.price.amount, view.status) == (refund.amount, refund.status));
+        published.map(|view| view.id).unwrap_or_default()
+    }
+}
+
+/// Copies the provider's values to a refund. The status only moves forward in the order pending, succeeded,
+/// failed.
+fn update_from_observed(refund: &mut Refund, observed: &ObservedRefund) {
+    let statuses = [RefundStatus::Pending, RefundStatus::Succeeded, RefundStatus::Failed];
+    let rank = |status| statuses.iter().position(|&known| known == status);
+    (refund.provider_id, refund.amount) = (Some(observed.id.clone()), observed.amount);
+    if rank(observed.status) > rank(refund.status) {
+        (refund.status, refund.error) = (observed.status, observed.error.clone());
+        refund.has_succeeded |= observed.status == RefundStatus::Succeeded;
+    }
+}
+
+/// Describes how a sync changed a recorded refund, for the test's statistics on which edge cases it reached.
+fn refund_change_label(old: &Refund, new: &Refund) -> Option<String> {
+    let labels = [
+        (old.amount != new.amount, "changes the amount of a refund".into()),
+        (old.provider_id.is_some() && new.provider_id.is_none(), "denies the failure of a refund".into()),
+        (old.status != new.status, format!("moves a refund from {:?} to {:?}", old.status, new.status)),
+    ];
+    labels.into_iter().find(|(applies, _)| *applies).map(|(_, label): (bool, String)| format!("sync {label}"))
+}

@@ -1,0 +1,307 @@
+//! Generates random sequences of test steps. Each step is an optional wait followed by a command.
+
+use engine::command::{StatusChange, StockChange};
+use proptest::option;
+use proptest::prelude::*;
+use proptest::sample::select;
+
+use super::archiving::archiving_action;
+use super::fixtures;
+use super::payment_syncs::sync_spec;
+use super::reservation_edits::edit_spec;
+use super::steps::{
+    Action, Caller, DeadlineKind, IdChoice, KeyChoice, PaidAmount, PastRequest, RefundAmount, ReserveSpec,
+    ResultChoice, TargetChoice, TermsChange, TestStep, TimeChange, TimePace,
+};
+
+/// Generates sequences of `average_len` steps on average.
+pub(crate) fn steps(average_len: usize, pace: TimePace) -> impl Strategy<Value = Vec<TestStep>> {
+    prop::collection::vec(step_strategy(time_change(pace), action(pace)), 1..2 * average_len)
+}
+
+/// Generates a sale with many orders and refunds, followed by weeks of simulated time. In those weeks,
+/// products and orders are archived, orders are restored, and buyers are erased. [`steps`] jumps ahead by
+/// days far less often, because few payments stay in progress across such a jump.
+pub(crate) fn archiving_steps() -> impl Strategy<Value = Vec<TestStep>> {
+    let purchase =
+        || reserve_spec().prop_map(|spec| Action::Reserve(ReserveSpec { order_immediately: true, ..spec }));
+    let refund = || {
+        (target_choice(), refund_amount(), prop::bool::weighted(0.3))
+            .prop_map(|(pick, amount, restock)| Action::Refund(pick, IdChoice::Fresh, amount, restock))
+    };
+    let confirm =
+        Action::Confirm(TargetChoice::Preferred(0), Caller::Service, IdChoice::Fresh, 0, PaidAmount::Exact);
+    let sale =
+        prop_oneof![12 => action(TimePace::Slow).boxed(), 2 => purchase(), 1 => Just(confirm), 1 => refund()];
+    let afterwards = prop_oneof![
+        12 => archiving_action().prop_map(Action::Archiving),
+        8 => action(TimePace::Slow).boxed(),
+        2 => purchase(),
+        2 => refund(),
+        2 => product_number().prop_map(Action::Archive),
+    ];
+    let days = select(vec![1, 1, 31]).prop_map(|days| TimeChange::Millis(days * 86_400_000));
+    let long_wait = prop_oneof![12 => time_change(TimePace::Fast), 1 => days];
+    // Boxed, because generating the nested choices would overflow the stack.
+    let phases = (
+        prop::collection::vec(step_strategy(time_change(TimePace::Slow), sale.boxed()), 1..200),
+        prop::collection::vec(step_strategy(long_wait.boxed(), afterwards.boxed()), 1..250),
+    );
+    phases.prop_map(|(sale, afterwards)| [sale, afterwards].concat())
+}
+
+pub(crate) fn step_strategy(
+    wait: impl Strategy<Value = TimeChange>,
+    action: impl Strategy<Value = Action>,
+) -> impl Strategy<Value = TestStep> {
+    let key =
+        prop_oneof![5 => (0..4_u8).prop_map(KeyChoice::Own), 3 => (0..6_u8).prop_map(KeyChoice::Shared)];
+    let deadline_ms = option::weighted(0.06, select(vec![-1, 0, 1]));
+    let version_override = prop_oneof![100 => Just(None), 1 => (0..4_u16).prop_map(Some)];
+    let flags = (prop::bool::weighted(0.2), prop::bool::weighted(0.1));
+    (wait, action, option::weighted(0.45, key), deadline_ms, version_override, flags).prop_map(
+        |(time_change, action, key, deadline_ms, state_machine_version, (ends_batch, reloads_replica))| {
+            TestStep {
+                time_change,
+                action,
+                key,
+                deadline_ms,
+                state_machine_version,
+                ends_batch,
+                reloads_replica,
+            }
+        },
+    )
+}
+
+pub(crate) fn time_change(pace: TimePace) -> impl Strategy<Value = TimeChange> {
+    let no_wait_weight = match pace {
+        TimePace::Fast => 1,
+        TimePace::Slow => 6,
+    };
+    let offset = || select(vec![0, 0, -1, 1]);
+    let minutes = select(vec![1, 2, 10, 15, 25]).prop_map(|minutes| TimeChange::Millis(minutes * 60_000));
+    let days = select(vec![86_399_999, 86_400_000, 86_400_001, 20 * 86_400_000, 31 * 86_400_000]);
+    let nth = || prop_oneof![2 => Just(0), 1 => 0..4_u8];
+    let until = move |kind: DeadlineKind| {
+        (nth(), offset()).prop_map(move |(nth, offset_ms)| TimeChange::Until(kind, nth, offset_ms))
+    };
+    prop_oneof![
+        1_200 * no_wait_weight => Just(TimeChange::None),
+        200 => (1..2_000_u64).prop_map(TimeChange::Millis),
+        70 => until(DeadlineKind::Timeout),
+        25 => until(DeadlineKind::AuthorizationDeadline),
+        30 => until(DeadlineKind::SaleWindow),
+        8 => until(DeadlineKind::KeyExpiry),
+        5 => until(DeadlineKind::Purge),
+        10 => minutes,
+        3 => days.prop_map(TimeChange::Millis),
+        20 => (1..10_000_u64).prop_map(TimeChange::BackdateMillis),
+    ]
+}
+
+pub(crate) fn action(pace: TimePace) -> impl Strategy<Value = Action> {
+    let report_weight = match pace {
+        TimePace::Fast => 75,
+        TimePace::Slow => 200,
+    };
+    let hold_actions = prop_oneof![
+        6 => (target_choice(), caller()).prop_map(|(pick, sender)| Action::Cancel(pick, sender)),
+        7 => (target_choice(), caller()).prop_map(|(pick, sender)| Action::Checkout(pick, sender)),
+        5 => (target_choice(), caller()).prop_map(|(pick, sender)| Action::AbandonCheckout(pick, sender)),
+        9 => (target_choice(), caller(), id_choice(), 0..3_u8, paid_amount())
+            .prop_map(|(pick, sender, order, payment, paid_amount)| Action::Confirm(pick, sender, order, payment, paid_amount)),
+        14 => (target_choice(), caller(), payment_order_id(), card_choice())
+            .prop_map(|(pick, sender, order, card)| Action::Pay(pick, sender, order, card)),
+        12 => (target_choice(), id_choice(), refund_amount(), prop::bool::weighted(0.4))
+            .prop_map(|(pick, refund, amount, restock)| Action::Refund(pick, refund, amount, restock)),
+    ];
+    let saga = prop_oneof![
+        24 => (target_choice(), option::weighted(0.2, 0..8_u8), prop_oneof![2 => Just(u64::MAX), 1 => 0..3_u64], result_choice())
+            .prop_map(|(pick, attempt, last_seen_event, result)| Action::Report(pick, attempt, last_seen_event, result)),
+        3 => (target_choice(), 0..8_u8, prop::bool::weighted(0.9))
+            .prop_map(|(pick, result, is_matching)| Action::ReportRefund(pick, result, is_matching)),
+        1 => (target_choice(), 0..24_u8, option::of(any::<bool>()))
+            .prop_map(|(pick, event, intent)| Action::ProviderEvent(pick, event, intent)),
+        1 => (target_choice(), 0..24_u8, prop::bool::weighted(0.8))
+            .prop_map(|(pick, event, is_matching)| Action::RefundEvent(pick, event, is_matching)),
+    ];
+    let past_request = prop_oneof![
+        2 => prop_oneof![0..4_u8, any::<u8>()].prop_map(PastRequest::Sent),
+        1 => prop_oneof![3 => Just(0), 1 => any::<u8>()].prop_map(PastRequest::Recorded),
+    ];
+    prop_oneof![
+        30 => reserve_spec().prop_map(Action::Reserve),
+        53 => hold_actions,
+        report_weight => saga,
+        36 => state_machine_v2_action(),
+        1 => Just(Action::UpgradeStateMachine(2)),
+        9 => admin_action(),
+        5 => catalog_edit(),
+        16 => (past_request, any::<bool>()).prop_map(|(past, keeps_ids)| Action::Resend(past, keeps_ids)),
+    ]
+}
+
+/// Generates commands that need state machine version 2. Most of them act on reservations and orders.
+fn state_machine_v2_action() -> impl Strategy<Value = Action> {
+    prop_oneof![
+        12 => (target_choice(), caller(), edit_spec()).prop_map(|(pick, sender, spec)| Action::Edit(pick, sender, spec)),
+        6 => (target_choice(), caller()).prop_map(|(pick, sender)| Action::AbandonPayment(pick, sender)),
+        4 => (target_choice(), select(vec![0, 1, 1, 1, 2, 3])).prop_map(|(pick, quantity)| Action::ReturnUnits(pick, quantity)),
+        3 => target_choice().prop_map(Action::SyncOrder),
+        4 => (target_choice(), 0..6_u8).prop_map(|(pick, event)| Action::PaymentChanged(pick, event)),
+        10 => (target_choice(), sync_spec()).prop_map(|(pick, spec)| Action::ReportSync(pick, spec)),
+        1 => (select(vec!["eu", "us"]), 0..100_000_u64).prop_map(|(account, age_ms)| Action::AdvanceCursor(account, age_ms)),
+        1 => (any::<u8>(), select(vec![0, 1, 1, 2])).prop_map(|(byte, ahead)| Action::SetCasRegister(byte, ahead)),
+    ]
+}
+
+/// Picks a code for the payment parameters. 0 and 1 are plain cards, 2 sets every optional field and expects
+/// the right total, and 3 expects a wrong total.
+fn card_choice() -> impl Strategy<Value = u8> {
+    prop_oneof![16 => 0..2_u8, 2 => Just(2), 1 => Just(3)]
+}
+
+fn admin_action() -> impl Strategy<Value = Action> {
+    let delta = prop_oneof![
+        8 => -4..12_i64,
+        1 => select(vec![i64::MIN, i64::MAX, 999_999_999, 1_000_000_001, -1_000_000_000]),
+    ];
+    prop_oneof![
+        12 => (product_number(), terms_change(), option::weighted(0.2, prop::bool::weighted(0.6)))
+            .prop_map(|(product, change, revision)| Action::PutProduct(product, change, revision)),
+        3 => product_number().prop_map(Action::Pause),
+        9 => product_number().prop_map(Action::Resume),
+        1 => product_number().prop_map(Action::Archive),
+        9 => (product_number(), delta).prop_map(|(product, delta)| Action::Adjust(product, delta)),
+        1 => Just(Action::InitShard),
+        1 => (0..4_u16).prop_map(Action::UpgradeStateMachine),
+    ]
+}
+
+fn catalog_edit() -> impl Strategy<Value = Action> {
+    let precondition = || option::weighted(0.4, prop::bool::weighted(0.7));
+    let paused = || option::of(prop::bool::weighted(0.15));
+    let status = prop_oneof![2 => Just(StatusChange::Pause), 9 => Just(StatusChange::Resume), 1 => Just(StatusChange::Archive)];
+    let units = || prop_oneof![8 => 0..20_u64, 1 => select(vec![1_000_000_000, 1_000_000_001, u64::MAX])];
+    let stock = prop_oneof![
+        (-4..12_i64).prop_map(StockChange::Delta),
+        units().prop_map(StockChange::Total),
+        units().prop_map(StockChange::OnHand)
+    ];
+    let closes = option::of(option::weighted(0.3, -9_000..60_000_i64));
+    prop_oneof![
+        3 => (product_number(), terms_change(), precondition(), 0..3_u8, paused())
+            .prop_map(|(id, change, revision, details, paused)| Action::SaveProduct(id, change, revision, details, paused)),
+        1 => (product_number(), status, any::<bool>()).prop_map(|(id, change, is_current)| Action::ChangeStatus(id, change, is_current)),
+        2 => (product_number(), paused(), option::of(-5_000..2_000_i64), closes)
+            .prop_map(|(id, paused, opens, closes)| Action::ChangeGroup(id, paused, opens, closes)),
+        3 => (product_number(), stock, precondition(), precondition())
+            .prop_map(|(id, change, sold, revision)| Action::ChangeStock(id, change, sold, revision)),
+    ]
+}
+
+pub(crate) fn reserve_spec() -> impl Strategy<Value = ReserveSpec> {
+    let quantity = prop_oneof![
+        30 => 1..4_u32,
+        1 => select(vec![0, 1_000_000, 1_000_001, u32::MAX]),
+    ];
+    let payment = (prop::bool::weighted(0.15), option::weighted(0.45, card_choice()));
+    let metadata = prop_oneof![7 => Just(0), 1 => 1..3_u8];
+    (
+        product_to_reserve(),
+        0..4_u8,
+        quantity,
+        id_choice(),
+        payment_order_id(),
+        payment,
+        prop::bool::weighted(0.2),
+        metadata,
+    )
+        .prop_map(
+            |(
+                product,
+                buyer,
+                quantity,
+                id,
+                order,
+                (order_immediately, card),
+                has_reference,
+                metadata_key_count,
+            )| {
+                ReserveSpec {
+                    product,
+                    buyer,
+                    quantity,
+                    id,
+                    order,
+                    order_immediately,
+                    card,
+                    has_reference,
+                    metadata_key_count,
+                }
+            },
+        )
+}
+
+/// Picks a product number. Most picks are paid through the payment provider, and a few name an unknown
+/// product.
+fn product_number() -> impl Strategy<Value = u8> {
+    select(vec![0, 0, 1, 1, 1, 2, 2, 2, 3, 4, 4, 4, 4, 5])
+}
+
+fn product_to_reserve() -> impl Strategy<Value = u8> {
+    prop_oneof![3 => product_number(), 2 => fixtures::LARGE_GROUP_PRODUCTS]
+}
+
+pub(crate) fn terms_change() -> impl Strategy<Value = TermsChange> {
+    let near_offset_ms = || prop_oneof![-5_000..20_000_i64, 20_000..200_000_i64, Just(0), Just(1)];
+    prop_oneof![
+        2 => Just(TermsChange::Nothing),
+        2 => select(vec![0, 100, 250, 5_000_000_000, 5_000_000_001]).prop_map(TermsChange::Price),
+        1 => select(vec![7, 1_000_000_000, u64::MAX]).prop_map(TermsChange::Stock),
+        5 => prop_oneof![0..7_u32, Just(40)].prop_map(TermsChange::Limit),
+        5 => option::weighted(0.6, prop_oneof![0..9_u32, Just(40)]).prop_map(TermsChange::GroupLimit),
+        4 => select(vec![999, 1_000, 10_000, 60_000, 600_000, 86_400_000, 86_400_001, 1_209_600_000, 1_209_600_001]).prop_map(TermsChange::HoldDuration),
+        5 => near_offset_ms().prop_map(TermsChange::Opens),
+        7 => option::weighted(0.4, near_offset_ms()).prop_map(TermsChange::Closes),
+        4 => (0..3_u8).prop_map(TermsChange::PaymentMode),
+        1 => select(vec![0, 1, 65]).prop_map(TermsChange::Lanes),
+    ]
+}
+
+pub(crate) fn target_choice() -> impl Strategy<Value = TargetChoice> {
+    let nth = || prop_oneof![5 => Just(0), 4 => 0..4_u8, 2 => any::<u8>()];
+    prop_oneof![30 => nth().prop_map(TargetChoice::Preferred), 20 => nth().prop_map(TargetChoice::Any), 1 => Just(TargetChoice::Unknown)]
+}
+
+fn id_choice() -> impl Strategy<Value = IdChoice> {
+    prop_oneof![12 => Just(IdChoice::Fresh), 1 => (0..6_u8).prop_map(IdChoice::Reused)]
+}
+
+/// Picks the id of the order that a payment creates. It reuses ids more often than [`id_choice`] does, so
+/// that two payments sometimes compete for one order id.
+fn payment_order_id() -> impl Strategy<Value = IdChoice> {
+    prop_oneof![5 => Just(IdChoice::Fresh), 2 => (0..4_u8).prop_map(IdChoice::Reused)]
+}
+
+fn caller() -> impl Strategy<Value = Caller> {
+    prop_oneof![12 => Just(Caller::Service), 5 => Just(Caller::Owner), 1 => Just(Caller::Other)]
+}
+
+fn paid_amount() -> impl Strategy<Value = PaidAmount> {
+    prop_oneof![20 => Just(PaidAmount::Exact), 1 => Just(PaidAmount::TooLittle), 1 => Just(PaidAmount::OtherCurrency)]
+}
+
+fn refund_amount() -> impl Strategy<Value = RefundAmount> {
+    prop_oneof![
+        4 => Just(RefundAmount::All),
+        2 => Just(RefundAmount::Remainder),
+        6 => select(vec![0, 1, 1, 50, 50, 100, 200, u64::MAX]).prop_map(RefundAmount::Fixed),
+    ]
+}
+
+fn result_choice() -> impl Strategy<Value = ResultChoice> {
+    let advancing = prop_oneof![4 => Just(0), 2 => 0..3_u8, 2 => any::<u8>()];
+    prop_oneof![3 => advancing.prop_map(ResultChoice::Advancing), 2 => any::<u8>().prop_map(ResultChoice::Any)]
+}

@@ -1,0 +1,223 @@
+//! Tests which callers may use which routes in each authentication mode.
+
+use axum::http::Method;
+use serde_json::{Value, json};
+
+use crate::client::TestRequest;
+use crate::fixture::{
+    ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway, product_body,
+    service_auth_gateway,
+};
+use crate::jwt;
+
+/// The callers that each route is tested with, as `(bearer token, Buyer-Id header)`.
+const CALLERS: [(Option<&str>, Option<&str>); 8] = [
+    (None, None),
+    (None, Some("b-1")),
+    (Some(VIEWER_TOKEN), None),
+    (Some(VIEWER_TOKEN), Some("b-1")),
+    (Some(SERVICE_TOKEN), None),
+    (Some(SERVICE_TOKEN), Some("b-1")),
+    (Some(ADMIN_TOKEN), None),
+    (Some(ADMIN_TOKEN), Some("b-1")),
+];
+
+/// A route and its expected result in the `open` and `service` authentication modes. Each string has one
+/// character per entry of `CALLERS`: `+` for allowed, `0` for status 400, `1` for 401 and `3` for 403.
+struct AccessRule {
+    method: Method,
+    path: &'static str,
+    body: Option<Value>,
+    expected_in_open_mode: &'static str,
+    expected_in_service_mode: &'static str,
+}
+
+fn access_rule(
+    method: &str,
+    path: &'static str,
+    body: Option<Value>,
+    expected_in_open_mode: &'static str,
+    expected_in_service_mode: &'static str,
+) -> AccessRule {
+    AccessRule {
+        method: method.parse().expect("valid method"),
+        path,
+        body,
+        expected_in_open_mode,
+        expected_in_service_mode,
+    }
+}
+
+const UNKNOWN_ID: &str = "0193a0c0-7001-7000-8000-3f0c5a1d2e4f";
+
+fn access_rules() -> Vec<AccessRule> {
+    let reservation_body = Some(json!({ "quantity": 1 }));
+    let card = Some(json!({ "payment_method": "pm_card_visa" }));
+    let confirmation = Some(json!({ "payment_reference": "p", "amount": 1, "currency": "usd" }));
+    let adjustment = Some(json!({ "delta": 1, "reason": "r" }));
+    vec![
+        access_rule("GET", "/v1/products", None, "++++++++", "11++++++"),
+        access_rule("GET", "/v1/products/phone", None, "++++++++", "11++++++"),
+        access_rule("GET", "/v1/products/phone/stock", None, "++++++++", "11++++++"),
+        access_rule(
+            "POST",
+            "/v1/products/phone/reservations",
+            reservation_body.clone(),
+            "1+0+0+0+",
+            "11330+0+",
+        ),
+        access_rule("POST", "/v1/products/phone/purchases", reservation_body, "1+0+0+0+", "11330+0+"),
+        access_rule("GET", "/v1/payment-config", None, "1+0+0+0+", "11330+0+"),
+        access_rule("POST", "/v1/reservations/{id}/payment", card, "1+0+0+0+", "11330+0+"),
+        access_rule("GET", "/v1/reservations", None, "1+++++++", "11++++++"),
+        access_rule("GET", "/v1/reservations/{id}", None, "1+++++++", "11++++++"),
+        access_rule("DELETE", "/v1/reservations/{id}", None, "1+3+++++", "1133++++"),
+        access_rule("PATCH", "/v1/reservations/{id}", Some(json!({ "quantity": 1 })), "1+3+++++", "1133++++"),
+        access_rule("DELETE", "/v1/reservations/{id}/payment", None, "1+3+++++", "1133++++"),
+        access_rule("GET", "/v1/orders", None, "1+++++++", "11++++++"),
+        access_rule("GET", "/v1/orders/{id}", None, "1+++++++", "11++++++"),
+        access_rule("POST", "/v1/reservations/{id}/checkout", None, "1133++++", "1133++++"),
+        access_rule("POST", "/v1/reservations/{id}/confirm", confirmation, "1133++++", "1133++++"),
+        access_rule("POST", "/v1/reservations/{id}/release", None, "1133++++", "1133++++"),
+        access_rule("PUT", "/v1/products/phone", Some(product_body(json!({}))), "113333++", "113333++"),
+        access_rule("POST", "/v1/products/phone/pause", None, "113333++", "113333++"),
+        access_rule("POST", "/v1/products/phone/resume", None, "113333++", "113333++"),
+        access_rule("POST", "/v1/products/phone/stock-adjustments", adjustment, "113333++", "113333++"),
+        access_rule("GET", "/v1/products/phone/reservations", None, "11++++++", "11++++++"),
+        access_rule("GET", "/v1/products/phone/orders", None, "11++++++", "11++++++"),
+        access_rule("POST", "/v1/orders/{id}/refunds", Some(json!({})), "113333++", "113333++"),
+        access_rule(
+            "POST",
+            "/v1/orders/{id}/returns",
+            Some(json!({ "quantity": 1 })),
+            "113333++",
+            "113333++",
+        ),
+        access_rule("POST", "/v1/orders/{id}/sync", None, "113333++", "113333++"),
+        access_rule("GET", "/v1/refunds/{id}", None, "11++++++", "11++++++"),
+        access_rule("GET", "/v1/audit", None, "11++++++", "11++++++"),
+        access_rule("GET", "/v1/cluster", None, "11++++++", "11++++++"),
+        access_rule("GET", "/metrics", None, "11++++++", "11++++++"),
+        access_rule("GET", "/healthz", None, "++++++++", "++++++++"),
+        access_rule("GET", "/readyz", None, "++++++++", "++++++++"),
+        access_rule("GET", "/problems", None, "++++++++", "++++++++"),
+        access_rule("GET", "/", None, "++++++++", "++++++++"),
+        access_rule("POST", "/v1/products/phone/archive", None, "113333++", "113333++"),
+    ]
+}
+
+fn request_as_caller(shop: &GatewayFixture, rule: &AccessRule, caller_index: usize) -> TestRequest {
+    let (token, buyer) = CALLERS[caller_index];
+    let mut request =
+        TestRequest::new(&shop.app, rule.method.clone(), &rule.path.replace("{id}", UNKNOWN_ID));
+    if rule.method == Method::POST {
+        request = request.idempotency_key(&format!("k-{caller_index}"));
+    }
+    if let Some(body) = &rule.body {
+        request = request.json(body);
+    }
+    if let Some(token) = token {
+        request = request.token(token);
+    }
+    match buyer {
+        Some(buyer) => request.buyer(buyer),
+        None => request,
+    }
+}
+
+async fn assert_access_matrix(shop: &GatewayFixture, expected: impl Fn(&AccessRule) -> &'static str) {
+    shop.create_product("phone", json!({ "max_per_buyer": 100 })).await;
+    for rule in access_rules() {
+        let mut actual = String::new();
+        for caller in 0..CALLERS.len() {
+            let response = request_as_caller(shop, &rule, caller).await;
+            actual.push(match response.status {
+                400 => '0',
+                401 => '1',
+                403 if response.json()["code"] == "forbidden" => '3',
+                _ => '+',
+            });
+        }
+        assert_eq!(actual, expected(&rule), "{} {}", rule.method, rule.path);
+    }
+}
+
+#[tokio::test]
+async fn open_mode_enforces_access_matrix() {
+    assert_access_matrix(&open_auth_gateway(), |rule| rule.expected_in_open_mode).await;
+}
+
+#[tokio::test]
+async fn service_mode_enforces_access_matrix() {
+    assert_access_matrix(&service_auth_gateway(), |rule| rule.expected_in_service_mode).await;
+}
+
+#[tokio::test]
+async fn jwt_mode_gives_role_tokens_service_mode_access() {
+    assert_access_matrix(&jwt::jwt_auth_gateway(), |rule| rule.expected_in_service_mode).await;
+}
+
+/// A buyer's JWT opens the same routes as the `Buyer-Id` header does in the `open` authentication mode. It
+/// opens no operator routes.
+#[tokio::test]
+async fn buyer_jwt_grants_only_buyer_routes() {
+    let shop = jwt::jwt_auth_gateway();
+    shop.create_product("phone", json!({ "max_per_buyer": 100 })).await;
+    let alice = jwt::buyer_token("alice");
+    for rule in access_rules() {
+        let response = request_as_caller(&shop, &rule, 0).token(&alice).await;
+        if rule.path == "/metrics" {
+            // `/metrics` refuses JWTs without verifying them. The route has no rate limit, so verification
+            // would let anyone use up CPU time.
+            response.assert_problem(401, "unauthenticated");
+            continue;
+        }
+        let is_forbidden = response.status == 403 && response.json()["code"] == "forbidden";
+        let is_for_operators = rule.expected_in_open_mode.as_bytes()[1] != b'+';
+        assert_eq!(is_forbidden, is_for_operators, "{} {}: {}", rule.method, rule.path, response.text());
+        assert!(!matches!(response.status, 400 | 401), "{} {}: {}", rule.method, rule.path, response.text());
+    }
+}
+
+#[tokio::test]
+async fn bad_credentials_are_not_treated_as_anonymous() {
+    let shop = open_auth_gateway().with_phone_product().await;
+    for authorization in
+        ["Bearer nobody", "Bearer ", "Basic YTpi", "viewer-token", "Bearer viewer-token-2", ""]
+    {
+        let response = shop.get("/v1/products").header("Authorization", authorization).await;
+        response.assert_problem(401, "unauthenticated");
+        assert_eq!(response.header("www-authenticate"), Some("Bearer"));
+        let reservation_response =
+            shop.reservation_request("phone", "b-1", "k", 1).header("Authorization", authorization).await;
+        reservation_response.assert_problem(401, "unauthenticated");
+    }
+    for authorization in ["bearer viewer-token", "BEARER  second-viewer-token "] {
+        shop.get("/v1/audit").header("Authorization", authorization).await.assert_status(200);
+    }
+}
+
+#[tokio::test]
+async fn buyers_see_own_objects_and_roles_see_all() {
+    let shop = open_auth_gateway().with_phone_product().await;
+    shop.reserve("phone", "b-1").await;
+    let order = shop.buy("phone", "b-2").await;
+    let count = async |path: &str, token: Option<&str>, buyer: Option<&str>| {
+        let mut request = shop.get(path);
+        if let Some(token) = token {
+            request = request.token(token);
+        }
+        if let Some(buyer) = buyer {
+            request = request.buyer(buyer);
+        }
+        request.await.assert_status(200)["data"].as_array().map(Vec::len)
+    };
+    assert_eq!(count("/v1/reservations", None, Some("b-1")).await, Some(1));
+    assert_eq!(count("/v1/reservations", None, Some("b-3")).await, Some(0));
+    assert_eq!(count("/v1/reservations", Some(VIEWER_TOKEN), None).await, Some(2));
+    assert_eq!(count("/v1/reservations", Some(ADMIN_TOKEN), Some("b-2")).await, Some(1));
+    assert_eq!(count("/v1/orders", None, Some("b-1")).await, Some(0));
+    assert_eq!(count("/v1/orders", None, Some("b-2")).await, Some(1));
+    assert_eq!(count("/v1/orders", Some(SERVICE_TOKEN), None).await, Some(1));
+    shop.get(&format!("/v1/orders/{order}")).buyer("b-1").await.assert_problem(404, "not_found");
+}

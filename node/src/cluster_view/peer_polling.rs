@@ -1,0 +1,185 @@
+//! The background task that keeps the [`ClusterView`] current. It reports the leader and members of each
+//! local Raft group, and long-polls the other nodes for their reports.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use engine::{ShardId, codec};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use openraft::async_runtime::watch::WatchReceiver;
+use raft::peer::{Error, Refusal};
+use raft::types::NodeId;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::ClusterView;
+use super::feed::{FeedCursor, FeedRequest, FeedUpdate, RaftGroupReport};
+use crate::call;
+use crate::replica::Replica;
+
+/// Time after which a long poll returns without an update. The connection's pings detect a hung peer sooner.
+const LONG_POLL_WAIT: Duration = Duration::from_secs(10);
+const POLL_TIMEOUT: Duration = Duration::from_secs(12);
+/// Pause between polls, so that one update covers the elections of many shards.
+const POLL_PAUSE: Duration = Duration::from_millis(5);
+const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
+/// Pause after an update from a node that is not known to belong to the cluster.
+const UNLISTED_NODE_PAUSE: Duration = Duration::from_millis(500);
+/// Pause after polling a node that runs an older release and does not support the poll.
+const OLD_RELEASE_PAUSE: Duration = Duration::from_secs(5);
+/// Interval between checks of a shard's state machine version. The checks stop once the shard runs
+/// the newest version that this node supports.
+const VERSION_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+impl ClusterView {
+    /// Keeps the view current until `stop` is cancelled. The node must have opened its replicas first.
+    pub(crate) async fn run(self, stop: CancellationToken) {
+        let work = async {
+            // Report the local groups first, because their memberships determine which peers' reports are
+            // trusted.
+            for replica in self.0.replicas.open_replicas() {
+                self.report_group(&replica).await;
+            }
+            let reports = self.0.replicas.run_for_each(|replica| self.report_changes(replica));
+            tokio::join!(
+                reports,
+                self.poll_all_peers(),
+                self.update_slots_on_replica_changes(),
+                self.persist_changes()
+            );
+        };
+        stop.run_until_cancelled(work).await;
+    }
+
+    /// Handles [`call::POLL_CLUSTER_VIEW`].
+    pub(super) async fn handle_poll(&self, from: NodeId, body: &[u8]) -> Result<Bytes, Refusal> {
+        let request: FeedRequest = codec::decode(body).map_err(Refusal::failed)?;
+        let mut feed = self.0.feed.subscribe();
+        drop(timeout(LONG_POLL_WAIT, feed.wait_for(|feed| feed.has_update(request))).await);
+        let update = feed.borrow().update_for(request, self.0.config.members.contains_key(&from));
+        Ok(codec::encode(&update).into())
+    }
+
+    async fn report_changes(&self, replica: Arc<Replica>) {
+        let mut metrics = replica.raft.server_metrics();
+        loop {
+            let reported_version = replica.stats.active_state_machine_version();
+            self.report_group(&replica).await;
+            let version_changed = async {
+                while replica.stats.active_state_machine_version() == reported_version {
+                    sleep(VERSION_POLL_INTERVAL).await;
+                }
+            };
+            tokio::select! {
+                biased;
+                changed = metrics.changed() => if changed.is_err() {
+                    return;
+                },
+                () = version_changed, if reported_version < self.0.config.max_state_machine_version => {}
+            }
+        }
+    }
+
+    async fn report_group(&self, replica: &Replica) {
+        let Some(report) = RaftGroupReport::from_replica(replica).await else { return };
+        let are_members_new = self.merged_view().merge(&report);
+        self.publish(std::slice::from_ref(&report), are_members_new.then_some(report.shard).as_slice());
+        self.0.feed.send_if_modified(|feed| feed.push(report));
+    }
+
+    /// Acts on `reports` after they were merged into the view: connects to new members, notifies watchers and
+    /// updates each shard's routing state. `changed` lists the shards whose members changed.
+    fn publish(&self, reports: &[RaftGroupReport], changed_shards: &[ShardId]) {
+        if !changed_shards.is_empty() {
+            let mut addresses = BTreeMap::new();
+            for &shard in changed_shards {
+                addresses.extend(self.merged_view().shard(shard).members.addresses.clone());
+            }
+            if let Some(layout) = self.layout() {
+                addresses.retain(|node, _| !layout.nodes.contains_key(node));
+            }
+            self.warn_about_address_overrides(&addresses);
+            self.connect(&addresses);
+            self.0.changes.send_replace(());
+        }
+        let slots = reports.iter().filter_map(|report| self.0.replicas.slot(report.shard));
+        slots.for_each(|slot| self.update_slot(slot));
+    }
+
+    /// Updates a shard's routing state (its slot) from the peers' reports when its local replica stops
+    /// serving. Never returns.
+    async fn update_slots_on_replica_changes(&self) {
+        let mut changes = self.0.replicas.watch();
+        while changes.changed().await.is_ok() {
+            self.0.replicas.slots().iter().for_each(|slot| self.update_slot(slot));
+        }
+    }
+
+    /// Polls every node that is configured, was saved to disk by an earlier run, or is a known member.
+    async fn poll_all_peers(&self) {
+        let mut changes = self.watch();
+        let mut polled_nodes = BTreeSet::from([self.0.config.node]);
+        let mut pollers = FuturesUnordered::new();
+        loop {
+            let mut nodes = self.nodes();
+            nodes.extend(self.0.config.members.keys().chain(self.0.stored_at_startup.addresses.keys()));
+            for node in nodes {
+                if polled_nodes.insert(node) {
+                    pollers.push(self.poll_until_retired(node));
+                }
+            }
+            // The pause bounds the work while many shards change.
+            let changed = async {
+                sleep(RECONNECT_PAUSE).await;
+                changes.changed().await.expect("the directory owns the sender");
+            };
+            let all_retired = async {
+                while pollers.next().await.is_some() {}
+                std::future::pending::<()>().await;
+            };
+            tokio::select! {
+                biased;
+                () = changed => {}
+                () = all_retired => {}
+            }
+        }
+    }
+
+    /// Merges the updates from `node` until that node is retired (removed from the cluster).
+    async fn poll_until_retired(&self, node: NodeId) {
+        let mut cursor = FeedCursor::default();
+        while !self.0.registry.retired_nodes().contains(&node) {
+            let is_connected = self.0.peers.connected_nodes().contains(&node);
+            sleep(if is_connected { self.poll_once(node, &mut cursor).await } else { RECONNECT_PAUSE }).await;
+        }
+    }
+
+    /// Waits for one update of `node` and merges it. Returns the pause before the next poll.
+    async fn poll_once(&self, node: NodeId, cursor: &mut FeedCursor) -> Duration {
+        let request =
+            FeedRequest { cursor: *cursor, layout_version: self.layout().map(|layout| layout.version) };
+        let (body, deadline) = (codec::encode(&request).into(), Instant::now() + POLL_TIMEOUT);
+        let response = match self.0.peers.call(node, 0, call::POLL_CLUSTER_VIEW, body, deadline).await {
+            Ok(response) => response,
+            Err(Error::Refused { refusal: Refusal::UnknownCallKind, .. }) => return OLD_RELEASE_PAUSE,
+            Err(_) => return RECONNECT_PAUSE,
+        };
+        let Ok(update) = codec::decode::<FeedUpdate>(&response) else { return OLD_RELEASE_PAUSE };
+        let changed = self.merged_view().merge_from_peer(node, &update.reports);
+        self.publish(&update.reports, &changed);
+        if !self.merged_view().lists_node(node) {
+            // Do not advance the cursor, so that these reports are fetched again if the node turns out to be
+            // a member.
+            return UNLISTED_NODE_PAUSE;
+        }
+        *cursor = update.cursor;
+        self.merged_view().is_configured_by_member |= update.is_caller_configured;
+        if let Some(layout) = update.layout {
+            self.set_layout(layout);
+        }
+        POLL_PAUSE
+    }
+}

@@ -1,0 +1,228 @@
+//! Moves a shard's replicas to other nodes when an operator adds a node, removes a node or rebalances the
+//! cluster. Runs on the shard's leader, one step at a time.
+//!
+//! The incoming nodes are added as learners, catch up, and copy the shard's event files and archived orders.
+//! One joint-consensus change then switches to the target voters. Each step depends only on the membership in
+//! the Raft log and on the layout (the stored list of nodes and planned moves). Any leader can therefore
+//! resume a move at any time.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::future::join_all;
+use openraft::{BasicNode, ChangeMembers};
+use raft::members::{Members, is_quorum};
+use raft::types::NodeId;
+
+use crate::failover::leadership;
+use crate::membership::change::ReplicaChangeStage;
+use crate::membership::change_step::{
+    ChangeStep, LeaderView, PROMOTION_LAG_MAX, check_files_copied, check_files_fetched,
+};
+use crate::membership::coordinator::MembershipCoordinator;
+use crate::replica::Replica;
+
+impl MembershipCoordinator {
+    /// Takes the next step in moving the shard of `replica`, and returns the stage that the move has reached.
+    ///
+    /// The node that coordinates the cluster change requests each step, but the target voters are read from
+    /// the stored layout. A delayed request, or a request from a former coordinator, therefore cannot move
+    /// the shard to the target of an earlier change.
+    pub(super) async fn take_move_step(
+        &self,
+        replica: &Replica,
+    ) -> Result<ReplicaChangeStage, ReplicaChangeStage> {
+        let view = LeaderView::from_replica(replica, &self.peers)?;
+        let stored =
+            self.read_layout().await.map_err(|error| ReplicaChangeStage::Waiting(error.to_string()))?;
+        let outdated = || ReplicaChangeStage::Waiting("the change has ended or was superseded".to_owned());
+        let (layout, shard) = (stored.layout.ok_or_else(outdated)?, usize::from(replica.shard.0));
+        let planned =
+            layout.change.as_ref().and_then(|change| change.moves.get(shard)).ok_or_else(outdated)?;
+        let target = layout.nodes.iter().filter(|(id, _)| planned.to.contains(id));
+        let target: BTreeMap<NodeId, String> =
+            target.map(|(&id, node)| (id, node.peer_address.clone())).collect();
+        let lags = planned.to.iter().filter(|node| view.connected.contains(node)).map(|&node| {
+            (node, if node == view.leader { Some(0) } else { leadership::follower_lag(&replica.raft, node) })
+        });
+        let lags: BTreeMap<NodeId, Option<u64>> = lags.collect();
+        let next_step = next_step(&view.members, &target, view.leader, &lags);
+        if next_step.needs_files_copied(&view.members) {
+            self.check_connections(&planned.to, &(&planned.to - &view.members.all_voters())).await?;
+            // Check the leader's files first, because the other voters' files are compared with the leader's.
+            let outgoing = &(&view.members.all_voters() - &planned.to) & &view.connected;
+            check_files_fetched(replica, &self.peers, &self.archive, outgoing).await?;
+            for node in Vec::from_iter(lags.keys().copied().filter(|&node| node != view.leader)) {
+                check_files_copied(replica, &self.peers, &self.archive, node).await?;
+            }
+        }
+        // The checks above take time. Meanwhile, a newer cluster change may have started and reported this
+        // shard as done. So stop if the layout has changed.
+        if self.cluster_view.layout().is_some_and(|newest| newest.version > layout.version) {
+            return Err(outdated());
+        }
+        let successors = Vec::from_iter(lags.into_keys().filter(|&node| view.members.is_voter(node)));
+        Ok(view.take_step(replica, next_step, successors).await)
+    }
+
+    /// Checks that each `incoming` node is connected, in both directions, to every other `target` voter.
+    ///
+    /// On connecting, a node records the id of its peer's data directory. If that id changes later, the peer
+    /// has lost its data. Connections to a quorum are not enough: a voter that missed the first id could not
+    /// detect the loss, and could form a quorum with the peer that lost its data.
+    pub(crate) async fn check_connections(
+        &self,
+        target: &BTreeSet<NodeId>,
+        incoming: &BTreeSet<NodeId>,
+    ) -> Result<(), ReplicaChangeStage> {
+        if incoming.is_empty() {
+            return Ok(());
+        }
+        let find_connection_problem = |node: NodeId| async move {
+            let connected = match self.fetch_report(node).await {
+                Ok(report) => report.connected_nodes,
+                Err(reason) => return Some(format!("node {node} is not responding ({reason})")),
+            };
+            let needed = if incoming.contains(&node) { target } else { incoming };
+            let missing = needed.iter().find(|&&other| other != node && !connected.contains(&other))?;
+            Some(format!("node {node} cannot reach node {missing} yet"))
+        };
+        let connection_problem =
+            join_all(target.iter().copied().map(find_connection_problem)).await.into_iter().flatten().next();
+        connection_problem
+            .map_or(Ok(()), |connection_problem| Err(ReplicaChangeStage::Waiting(connection_problem)))
+    }
+}
+
+/// Computes the next step toward the `target` voters, given with their addresses. `lags` has an entry for
+/// each target node that `leader` is connected to: its lag in log entries, if known.
+fn next_step(
+    members: &Members,
+    target: &BTreeMap<NodeId, String>,
+    leader: NodeId,
+    lags: &BTreeMap<NodeId, Option<u64>>,
+) -> ChangeStep {
+    let set_voters = |voters| {
+        ChangeStep::Change(ChangeMembers::ReplaceAllVoters(voters), false, ReplicaChangeStage::Swapping)
+    };
+    let add = |change| ChangeStep::Change(change, true, ReplicaChangeStage::Adding);
+    if members.is_joint() {
+        return set_voters(members.target_voters());
+    }
+    let (voters, mut target_voters) = (members.all_voters(), BTreeSet::from_iter(target.keys().copied()));
+    let unplanned_learners =
+        members.nodes().filter(|node| !voters.contains(node) && !target.contains_key(node));
+    let unplanned_learners = BTreeSet::from_iter(unplanned_learners);
+    if !unplanned_learners.is_empty() {
+        return add(ChangeMembers::RemoveNodes(unplanned_learners));
+    }
+    // A cluster that started as a single node may have no address in its Raft log, or an address that other
+    // nodes cannot reach. Always fill in an empty address. Replace any other only if the voters are changing.
+    let is_outdated = |logged: &String, address: &String| {
+        logged != address && (logged.is_empty() || voters != target_voters)
+    };
+    let unlogged = target.iter().filter(|(node, address)| {
+        members.addresses.get(node).is_none_or(|logged| is_outdated(logged, address))
+    });
+    let unlogged: BTreeMap<NodeId, BasicNode> =
+        unlogged.map(|(&node, address)| (node, BasicNode::new(address))).collect();
+    if !unlogged.is_empty() {
+        return add(ChangeMembers::SetNodes(unlogged));
+    }
+    if voters == target_voters {
+        return ChangeStep::Report(ReplicaChangeStage::Done);
+    }
+    let is_ready =
+        |node: &NodeId| lags.get(node).copied().flatten().is_some_and(|lag| lag <= PROMOTION_LAG_MAX);
+    let ready = BTreeSet::from_iter(target.keys().copied().filter(is_ready));
+    // Every incoming node must have caught up. Existing voters may lag, as long as a quorum of the target
+    // voters has caught up.
+    let has_quorum = is_quorum(std::slice::from_ref(&target_voters), &ready);
+    let lagging_node = target_voters.difference(&ready).find(|node| !has_quorum || !voters.contains(node));
+    if let Some(node) = lagging_node {
+        return ChangeStep::Report(match lags.get(node) {
+            Some(&lag) => ReplicaChangeStage::CatchingUp(lag),
+            None => ReplicaChangeStage::Waiting(format!("node {node} is not connected to node {leader}")),
+        });
+    }
+    if !target.contains_key(&leader) && !ready.is_disjoint(&voters) {
+        return ChangeStep::TransferLeadership;
+    }
+    // An outgoing leader that has no caught-up voter to hand over to stays a voter for one more step. If it
+    // left now, the shard would have no leader until an election timeout.
+    target_voters.insert(leader);
+    set_voters(target_voters)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::membership::change::tests::members;
+
+    fn step(members: &Members, target: &[NodeId], leader: NodeId, lags: &[(NodeId, u64)]) -> ChangeStep {
+        let target = self::members(&[target], &[]).addresses;
+        next_step(members, &target, leader, &lags.iter().map(|&(node, lag)| (node, Some(lag))).collect())
+    }
+
+    /// Runs steps until the move is done. Returns the voters and the leader after each change of either.
+    fn simulate_move(
+        mut members: Members,
+        target: &[NodeId],
+        mut leader: NodeId,
+    ) -> Vec<(Vec<NodeId>, NodeId)> {
+        let (lags, mut history) = (Vec::from_iter(target.iter().map(|&node| (node, 0))), Vec::new());
+        for _ in 0..10 {
+            match step(&members, target, leader, &lags) {
+                ChangeStep::Report(ReplicaChangeStage::Done) => {
+                    assert_eq!(members, self::members(&[target], &[]));
+                    return history;
+                }
+                ChangeStep::Change(ChangeMembers::SetNodes(nodes), ..) => {
+                    members.addresses.extend(nodes.into_iter().map(|(id, node)| (id, node.addr)));
+                    continue;
+                }
+                ChangeStep::Change(ChangeMembers::RemoveNodes(nodes), ..) => {
+                    members.addresses.retain(|node, _| !nodes.contains(node));
+                    continue;
+                }
+                ChangeStep::Change(ChangeMembers::ReplaceAllVoters(voters), ..) => {
+                    let removed = &members.all_voters() - &voters;
+                    members.addresses.retain(|node, _| !removed.contains(node));
+                    members.voter_sets = vec![voters];
+                }
+                ChangeStep::TransferLeadership => {
+                    leader = *target.iter().find(|&&node| members.is_voter(node)).expect("a successor");
+                }
+                other => panic!("{other:?}"),
+            }
+            history.push((Vec::from_iter(members.all_voters()), leader));
+        }
+        panic!("the move does not end: {history:?}");
+    }
+
+    #[test]
+    fn replica_move_finishes_and_leader_stays_a_voter() {
+        let mut single = members(&[&[1]], &[]);
+        single.addresses.insert(1, String::new());
+        assert_eq!(simulate_move(single.clone(), &[1], 1), []);
+        assert_eq!(simulate_move(single.clone(), &[1, 2, 3], 1), [(vec![1, 2, 3], 1)]);
+        assert_eq!(simulate_move(single, &[2], 1), [(vec![1, 2], 1), (vec![1, 2], 2), (vec![2], 2)]);
+        let with_unplanned_learner = members(&[&[1, 2, 3]], &[9]);
+        assert_eq!(
+            simulate_move(with_unplanned_learner, &[3, 4, 5], 1),
+            [(vec![1, 2, 3], 3), (vec![3, 4, 5], 3)]
+        );
+        let superseded = members(&[&[1, 2, 3], &[1, 2, 4]], &[]);
+        assert_eq!(simulate_move(superseded, &[1, 2, 3], 1), [(vec![1, 2, 4], 1), (vec![1, 2, 3], 1)]);
+    }
+
+    #[test]
+    fn promotion_waits_until_incoming_nodes_and_a_quorum_catch_up() {
+        let step = |lags: &[(NodeId, u64)]| step(&members(&[&[1, 2, 3]], &[4]), &[1, 2, 4], 1, lags);
+        let lagging = ChangeStep::Report(ReplicaChangeStage::CatchingUp(Some(PROMOTION_LAG_MAX + 1)));
+        assert_eq!(step(&[(1, 0), (2, 0), (4, PROMOTION_LAG_MAX + 1)]), lagging);
+        assert!(matches!(step(&[(1, 0), (2, 0)]), ChangeStep::Report(ReplicaChangeStage::Waiting(_))));
+        assert!(matches!(step(&[(1, 0), (4, 0)]), ChangeStep::Change(..)), "node 2 may lag");
+        let shrinking = self::step(&members(&[&[1, 2, 3, 4, 5]], &[]), &[1, 2, 3], 1, &[(1, 0)]);
+        assert!(matches!(shrinking, ChangeStep::Report(ReplicaChangeStage::Waiting(_))), "{shrinking:?}");
+    }
+}

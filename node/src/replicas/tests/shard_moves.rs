@@ -1,0 +1,344 @@
+//! Tests moving a shard between nodes. The nodes run in one process, with loopback networking and real disks.
+//! The tests call openraft directly to change the membership, so that they can make changes that one member
+//! misses.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
+use openraft::raft::{AppendEntriesRequest, VoteRequest};
+use openraft::storage::RaftLogReader;
+use openraft::{BasicNode, ChangeMembers};
+use raft::members::SharedMembership;
+use raft::peer::NetworkFactory;
+use raft::snapshot::SnapshotFile;
+use raft::types::{NodeId, Vote};
+use tempfile::TempDir;
+use tokio::net::TcpListener;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{SHARD, node_config};
+use crate::audit::log_loss_check;
+use crate::failover::leadership;
+use crate::membership::change_exclusion::ReplacementClaim;
+use crate::replica::Replica;
+use crate::replicas::ReplicaSlot;
+use crate::shard::payment_admission::AdmitAll;
+use crate::{ClusterChange, Node, NodeReplacement};
+
+const TEST_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A cluster with one shard, bootstrapped by node 1.
+struct Cluster {
+    nodes: BTreeMap<NodeId, Node>,
+    members: BTreeMap<NodeId, String>,
+    replica_count: u16,
+    dir: TempDir,
+}
+
+impl Cluster {
+    async fn start(node_count: NodeId, replica_count: u16) -> Cluster {
+        let mut listeners = BTreeMap::new();
+        for node in 1..=node_count {
+            listeners.insert(node, TcpListener::bind("127.0.0.1:0").await.unwrap());
+        }
+        let members =
+            listeners.iter().map(|(&node, listener)| (node, listener.local_addr().unwrap().to_string()));
+        let (members, dir) = (members.collect(), tempfile::tempdir().unwrap());
+        let mut cluster = Cluster { nodes: BTreeMap::new(), members, replica_count, dir };
+        for (node, listener) in listeners {
+            cluster.start_node(node, listener).await;
+        }
+        wait_until("the founders serve and the rules are active", async || {
+            let is_ready = |slot: &ReplicaSlot| {
+                slot.is_serving()
+                    && slot.stats.active_state_machine_version() == engine::MAX_STATE_MACHINE_VERSION
+            };
+            (1..=replica_count).all(|node| is_ready(cluster.slot(node.into())))
+        })
+        .await;
+        cluster
+    }
+
+    async fn start_node(&mut self, id: NodeId, listener: TcpListener) {
+        let config =
+            node_config(id, self.members.clone(), self.replica_count, &self.dir.path().join(id.to_string()));
+        let node = Node::start(config, listener, Arc::new(AdmitAll)).await.unwrap();
+        // Mark the node as shutting down, so that it does not move leaderships to balance the load.
+        node.draining.cancel();
+        self.nodes.insert(id, node);
+    }
+
+    async fn restart(&mut self, node: NodeId) {
+        self.stop(node).await;
+        self.start_node(node, TcpListener::bind(&self.members[&node]).await.unwrap()).await;
+    }
+
+    async fn stop(&mut self, node: NodeId) {
+        if let Some(node) = self.nodes.remove(&node) {
+            node.stop().await;
+        }
+    }
+
+    async fn stop_all(self) {
+        for node in self.nodes.into_values() {
+            node.stop().await;
+        }
+    }
+
+    /// Returns the node's state for the shard, which exists whether or not the node has a replica.
+    fn slot(&self, node: NodeId) -> &ReplicaSlot {
+        self.nodes[&node].replicas.slot(SHARD).unwrap()
+    }
+
+    async fn make_leader(&self, node: NodeId) {
+        wait_until("the node leads", async || {
+            for replica in
+                self.nodes.keys().filter(|&&id| id != node).filter_map(|&id| self.slot(id).replica())
+            {
+                if replica.raft.is_leader() {
+                    leadership::transfer_leadership(&replica.raft, node).await;
+                }
+            }
+            self.slot(node).leader_info.borrow().is_some()
+        })
+        .await;
+    }
+
+    /// Makes `voters` the only members, through `leader`. Waits until they serve the shard and the other
+    /// nodes have deleted their replicas.
+    async fn set_voters(&self, leader: NodeId, voters: &[NodeId]) {
+        self.make_leader(leader).await;
+        let raft = self.slot(leader).replica().unwrap().raft.clone();
+        let learners = voters.iter().map(|&node| (node, BasicNode::new(&self.members[&node]))).collect();
+        let change = async {
+            raft.change_membership(ChangeMembers::AddNodes(learners), false).await.unwrap();
+            raft.change_membership(BTreeSet::from_iter(voters.iter().copied()), false).await.unwrap();
+        };
+        timeout(TEST_TIMEOUT, change).await.expect("the new voters catch up");
+        for &node in self.nodes.keys() {
+            if voters.contains(&node) {
+                wait_until("the voter serves", async || self.slot(node).is_serving()).await;
+            } else {
+                self.wait_for_deletion(node).await;
+            }
+        }
+    }
+
+    async fn wait_for_deletion(&self, node: NodeId) {
+        let slot = self.slot(node);
+        wait_until("the replica is deleted", async || slot.is_deleted() && slot.log.last_log_id().is_none())
+            .await;
+        assert!(slot.replica().is_none() && !slot.is_serving());
+    }
+
+    /// Opens an empty replica on `node`, as a delayed `AppendEntries` request from a leader would.
+    async fn reopen(&self, node: NodeId) -> Arc<Replica> {
+        wait_until("the replica opens", async || {
+            self.slot(node).open_requests.notify_one();
+            self.slot(node).replica().is_some()
+        })
+        .await;
+        self.slot(node).replica().unwrap()
+    }
+}
+
+async fn wait_until(description: &str, mut condition: impl AsyncFnMut() -> bool) {
+    let wait = timeout(TEST_TIMEOUT, async {
+        while !condition().await {
+            sleep(Duration::from_millis(10)).await;
+        }
+    });
+    wait.await.unwrap_or_else(|_| panic!("timed out waiting until {description}"));
+}
+
+/// Nodes 3 and 2 are removed while node 3 is down, so node 3 still sees {1, 2, 3} as the voters. Node 2 has
+/// deleted its log. If node 2 granted its vote, node 3 would become leader with a stale log.
+#[tokio::test(flavor = "local")]
+async fn emptied_replica_does_not_elect_a_stale_member() {
+    let mut cluster = Cluster::start(3, 3).await;
+    cluster.make_leader(1).await;
+    cluster.stop(3).await;
+    cluster.set_voters(1, &[1, 2]).await;
+    cluster.set_voters(1, &[1]).await;
+    let (current_last_log_id, vote) = (cluster.slot(1).log.last_log_id(), cluster.slot(2).log.vote());
+    cluster.stop(1).await;
+    cluster.restart(2).await;
+    cluster.restart(3).await;
+    let stale_last_log_id = cluster.slot(3).log.last_log_id();
+
+    let peers = cluster.nodes[&3].peers.clone();
+    wait_until("node 3 reaches node 2", async || peers.connected_nodes().contains(&2)).await;
+    let mut factory = NetworkFactory::<SnapshotFile>::new(peers, SHARD.0, SharedMembership::default());
+    let mut node_2 = factory.new_client(2, &BasicNode::new(&cluster.members[&2])).await;
+    let mut request_votes = async |last_log_id| {
+        let request = || VoteRequest::new(Vote::new(1_000, 3), last_log_id);
+        let pre_vote = node_2.pre_vote(request(), RPCOption::new(TEST_TIMEOUT)).await;
+        let vote = node_2.vote(request(), RPCOption::new(TEST_TIMEOUT)).await;
+        [pre_vote, vote].map(|response| response.is_ok_and(|response| response.vote_granted))
+    };
+    assert_eq!(request_votes(current_last_log_id).await, [false, false], "a closed replica does not vote");
+    assert!(cluster.slot(2).replica().is_none());
+    let reopened = cluster.reopen(2).await;
+    assert_eq!(reopened.raft.with_raft_state(|state| *state.vote_ref()).await.ok(), vote);
+    assert_eq!(request_votes(stale_last_log_id).await, [false, false]);
+    assert_eq!(request_votes(current_last_log_id).await, [true, true]);
+    cluster.stop_all().await;
+}
+
+/// Node 1 is removed and deletes its replica, then receives the first log entries again. They contain a
+/// membership in which node 1 is the only voter, but it must neither elect itself nor serve.
+#[tokio::test(flavor = "local")]
+async fn emptied_replica_does_not_elect_itself_on_a_replayed_membership() {
+    let cluster = Cluster::start(2, 1).await;
+    cluster.set_voters(1, &[1, 2]).await;
+    cluster.set_voters(2, &[2]).await;
+    let (mut leader_log, serving) = (cluster.slot(2).log.clone(), cluster.slot(1).watch_serving());
+    let (vote, entries) = (leader_log.vote().unwrap(), leader_log.try_get_log_entries(0..2).await.unwrap());
+
+    let reopened = cluster.reopen(1).await;
+    let append = AppendEntriesRequest { vote, prev_log_id: None, entries, leader_commit: None };
+    // On a slow disk, the replica can close again before it responds, so an error is accepted too.
+    assert!(reopened.raft.append_entries(append).await.ok().is_none_or(|response| response.is_success()));
+    // If the replica acted as the sole voter, it would elect itself at its next tick. That is well before it
+    // learns that it is not a member, so waiting for its deletion is long enough.
+    cluster.wait_for_deletion(1).await;
+    assert_eq!(cluster.slot(1).log.vote(), Some(vote), "the replica started no election");
+    assert!(!serving.has_changed().unwrap(), "the replica never served");
+    cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn shard_moves_away_and_back_in_one_term() {
+    let mut cluster = Cluster::start(2, 1).await;
+    assert!(cluster.slot(2).replica().is_none(), "node 2 is not a founder");
+    cluster.set_voters(1, &[1, 2]).await;
+    cluster.set_voters(1, &[1]).await;
+    let acknowledged = cluster.nodes[&1].peers.match_index(2, SHARD.0).latest();
+    let (leader, acked_index) = acknowledged.expect("the leader remembers the deleted replica's entries");
+    // The reopened replica is not a member and can close at any time, so nothing here needs it to be running.
+    let reopened = cluster.reopen(2).await;
+    let vote = Vote::new_committed(leader.term, leader.node_id);
+    let is_lost =
+        |index: u64| log_loss_check::find_loss(&reopened, (leader.into(), index), vote, None).is_some();
+    let last_deleted = reopened.tombstone.unwrap().last_log_id.unwrap().index;
+    assert!(!is_lost(acked_index) && !is_lost(last_deleted), "these entries were deleted on purpose");
+    assert!(is_lost(last_deleted + 1), "the tombstone does not excuse later entries");
+    cluster.set_voters(1, &[1, 2]).await;
+    cluster.set_voters(2, &[2]).await;
+
+    cluster.stop(1).await;
+    cluster.restart(2).await;
+    cluster.make_leader(2).await;
+    cluster.restart(1).await;
+    assert!(cluster.slot(1).replica().is_none(), "a founder does not found the group again");
+    cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn replica_that_is_added_again_while_it_stops_keeps_its_data() {
+    let cluster = Cluster::start(2, 1).await;
+    cluster.set_voters(1, &[1, 2]).await;
+    let (leader, replica) = (cluster.slot(1).replica().unwrap(), cluster.slot(2).replica().unwrap());
+    // The replica cannot finish stopping until this future is dropped.
+    let mut stop_blocker = Box::pin(replica.while_open(pending::<()>()));
+    assert_eq!(stop_blocker.as_mut().now_or_never(), None);
+    leader.raft.change_membership(BTreeSet::from([1]), false).await.unwrap();
+    wait_until("the replica is stopping", async || cluster.slot(2).replica().is_none()).await;
+    let learner = BTreeMap::from([(2, BasicNode::new(&cluster.members[&2]))]);
+    leader.raft.change_membership(ChangeMembers::AddNodes(learner), false).await.unwrap();
+    drop(stop_blocker);
+
+    cluster.set_voters(1, &[1, 2]).await;
+    assert!(!cluster.slot(2).has_tombstone());
+    cluster.stop_all().await;
+}
+
+/// Node 4 must not become a voter while node 3 is down. Node 3 would not learn the id of node 4's data
+/// directory, so it could not detect a later loss of that data and could form a quorum with the empty node.
+#[tokio::test(flavor = "local")]
+async fn promotion_waits_for_a_voter_that_is_down() {
+    let mut cluster = Cluster::start(4, 3).await;
+    let (target, incoming) = (BTreeSet::from([2, 3, 4]), BTreeSet::from([4]));
+    let check = async |cluster: &Cluster| {
+        cluster.nodes[&2].membership_coordinator.check_connections(&target, &incoming).await
+    };
+    wait_until("the voters have connected", async || check(&cluster).await.is_ok()).await;
+    cluster.stop(3).await;
+    let stage = format!("{:?}", check(&cluster).await.expect_err("nodes 2 and 4 are not enough"));
+    assert!(stage.contains("node 3 is not responding"), "{stage}");
+    cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn unavailable_shard_does_not_block_loading_the_remote_cache() {
+    let mut cluster = Cluster::start(2, 1).await;
+    cluster.stop(1).await;
+    cluster.restart(2).await;
+    assert!(!cluster.nodes[&2].is_remote_cache_loaded(), "the node first tries to load the shard");
+    wait_until("the node stops waiting for the shard", async || cluster.nodes[&2].is_remote_cache_loaded())
+        .await;
+    cluster.stop_all().await;
+}
+
+/// A node replacement first writes a claim to a compare-and-set value in shard 0. The claim blocks other
+/// cluster changes, and expires if it is abandoned. If a replacement and a rebalance race, exactly one
+/// starts.
+#[tokio::test(flavor = "local")]
+async fn node_replacement_and_rebalance_never_start_together() {
+    let cluster = Cluster::start(4, 3).await;
+    let (first, second) = (&cluster.nodes[&1], &cluster.nodes[&2]);
+    let change = ClusterChange::Rebalance { replicas: Some(1) };
+    let claim = async |claim| {
+        let result =
+            first.membership_coordinator.set_claim(Some(claim), None, Instant::now() + TEST_TIMEOUT).await;
+        result == Ok(None)
+    };
+    wait_until("the register is claimed", async || claim(ReplacementClaim::new(3, 4)).await).await;
+    let refusal = second.change_cluster(&change, false).await.unwrap_err().to_string();
+    assert!(refusal.contains("node 4 is starting to replace node 3"), "{refusal}");
+    assert!(claim(ReplacementClaim { old: 3, new: 4, claimed_at_ms: 0 }).await);
+    wait_until("the abandoned claim is cleared", async || {
+        let is_empty = cluster.slot(1).inbox.inspect(|core| core.engine().cas_register().value.is_empty());
+        is_empty.await == Some(true) && second.change_cluster(&change, true).await.is_ok()
+    })
+    .await;
+
+    let replacement = NodeReplacement { old: 3, new: 4, address: cluster.members[&4].clone() };
+    let (replaced, changed) =
+        tokio::join!(first.replace_node(&replacement), second.change_cluster(&change, false));
+    let is_replacing = cluster
+        .nodes
+        .values()
+        .any(|node| node.peer_registry.replacements().unfinished_replacement().is_some());
+    assert_ne!(is_replacing, changed.is_ok(), "{replaced:?}, {changed:?}");
+    cluster.stop_all().await;
+}
+
+/// A leader sends no heartbeats while it transfers leadership, so it can learn of the next term only from its
+/// successor. Here the successor cannot reach it, and it must still delete its replica once it is removed.
+#[tokio::test(flavor = "local")]
+async fn removed_leader_that_misses_the_next_term_deletes_its_replica() {
+    let cluster = Cluster::start(3, 3).await;
+    cluster.make_leader(1).await;
+    let raft = cluster.slot(1).replica().unwrap().raft.clone();
+    wait_until("the followers have caught up", async || {
+        [2, 3].into_iter().all(|node| leadership::follower_lag(&raft, node) == Some(0))
+    })
+    .await;
+    drop(raft);
+    // Node 1 still reaches the others, but they dial a listener that never responds.
+    let unresponsive_listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    for node in [2, 3] {
+        let peers = &cluster.nodes[&node].peers;
+        peers.set_address(1, &unresponsive_listener.local_addr().unwrap().to_string());
+        wait_until("node 1 is unreachable", async || !peers.connected_nodes().contains(&1)).await;
+    }
+    cluster.set_voters(2, &[2, 3]).await;
+    assert!(cluster.slot(1).leader_info.borrow().is_none());
+    wait_until("node 1 routes to its successor", async || *cluster.slot(1).leader.borrow() == Some(2)).await;
+    cluster.stop_all().await;
+}

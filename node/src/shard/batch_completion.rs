@@ -1,0 +1,102 @@
+//! Replies to the waiting clients when a proposed batch is applied or lost. A batch is lost if Raft rejected
+//! it or did not report its outcome.
+//!
+//! Also releases what [`super::admission`] set aside for each command: units of stock (a claim) and capacity
+//! at the payment provider (a payment slot).
+
+use std::hint::black_box;
+
+use engine::{Outcome, PREFETCH_WINDOW, Refusal, Shard};
+
+use super::inflight_batches::{InflightBatch, PendingProposal};
+use super::lane_shortage::product_with_short_lane;
+use super::leader_state::LeaderState;
+use super::message::CoreContext;
+use super::request::{LeaderReply, NotExecutedReason};
+
+/// Minimum batch size at which the data for the replies is prefetched. Applying a batch this large evicts
+/// that data from the CPU caches.
+const PREFETCH_BATCH_MIN: usize = 1_000;
+
+impl<R> LeaderState<R> {
+    /// Replies to the waiters of an applied batch, given one outcome per command.
+    pub(super) fn on_batch_applied(
+        &mut self,
+        engine: &Shard,
+        ctx: &mut CoreContext<'_, R>,
+        inflight: InflightBatch<R>,
+        outcomes: &[Outcome],
+    ) {
+        let proposals = &inflight.batch.batch.proposals;
+        // Release the units claimed by the batch in a separate pass, so that the CPU can overlap the cache
+        // misses.
+        inflight.metas.iter().for_each(|meta| self.release_claim(meta));
+        for (index, ((proposal, meta), outcome)) in
+            proposals.iter().zip(inflight.metas).zip(outcomes).enumerate()
+        {
+            if outcomes.len() >= PREFETCH_BATCH_MIN && index.is_multiple_of(PREFETCH_WINDOW) {
+                let window = index..outcomes.len().min(index + PREFETCH_WINDOW);
+                engine.prefetch_responses(&outcomes[window.clone()]);
+                let keys = proposals[window].iter().filter_map(|proposal| proposal.key_fingerprint.as_ref());
+                keys.for_each(|key| _ = black_box(self.inflight_keys.contains(key)));
+            }
+            if !matches!(outcome, Outcome::Done(_)) {
+                if let Outcome::Refused(refusal) = outcome
+                    && let Some(product) = product_with_short_lane(engine, &proposal.command, refusal)
+                {
+                    self.park_again(ctx, product, PendingProposal { proposal: proposal.clone(), meta });
+                    continue;
+                }
+                self.release_payment_slot(proposal, &meta);
+            }
+            let waiters = self.take_waiters(proposal, meta);
+            let (done, replayed) = match outcome {
+                Outcome::Done(done) => (done, false),
+                Outcome::Replayed(done) => (done, true),
+                // The command missed its deadline or needs a newer state machine version. Reply that it was
+                // not executed, so that the senders can retry. A duplicate request that waits for the same
+                // result may have a later deadline.
+                Outcome::Refused(Refusal::TooLate | Refusal::NotReady) => {
+                    let reply = LeaderReply::NotExecuted(NotExecutedReason::Expired);
+                    waiters.into_iter().for_each(|waiter| ctx.reply(waiter.reply_to, reply.clone()));
+                    continue;
+                }
+                // The refusal is committed, so it can be sent without confirming that this node still leads.
+                Outcome::Refused(refusal) => {
+                    if let (Some(key), Some(now)) = (&proposal.key_fingerprint, self.now(ctx.clock_reading)) {
+                        self.key_fence.record_refusal(key.scope_hash, now);
+                    }
+                    waiters
+                        .into_iter()
+                        .for_each(|waiter| ctx.reply(waiter.reply_to, LeaderReply::Refused(refusal.clone())));
+                    continue;
+                }
+            };
+            for (position, waiter) in waiters.into_iter().enumerate() {
+                let reply =
+                    LeaderReply::Done { response: engine.response(done), replayed: replayed || position > 0 };
+                ctx.reply(waiter.reply_to, reply);
+            }
+        }
+    }
+
+    /// Replies to the waiters of a lost batch. If `is_loss_certain` is false, the batch may still commit.
+    pub(super) fn on_batch_lost(&mut self, ctx: &mut CoreContext<'_, R>, nonce: u64, is_loss_certain: bool) {
+        let Some(inflight) = self.inflight_batches.remove(nonce) else { return };
+        self.is_backing_off = true;
+        let reply = if is_loss_certain {
+            LeaderReply::NotExecuted(NotExecutedReason::NotLeader)
+        } else {
+            LeaderReply::Unknown
+        };
+        for (proposal, meta) in inflight.batch.batch.proposals.iter().zip(inflight.metas) {
+            self.release_claim(&meta);
+            if is_loss_certain {
+                self.release_payment_slot(proposal, &meta);
+            }
+            for waiter in self.take_waiters(proposal, meta) {
+                ctx.reply(waiter.reply_to, reply.clone());
+            }
+        }
+    }
+}

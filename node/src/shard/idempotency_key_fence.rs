@@ -1,0 +1,146 @@
+//! Fences (rejects) delayed duplicates of refused requests. All times are read from the shard's clock; see
+//! [`super::clock`].
+//!
+//! A client that gets no response retries, possibly through another node, and may be refused. If its first
+//! request were admitted afterwards, it would reserve units that the client does not know about. The leader
+//! therefore records when it refused each idempotency key, and rejects requests with that key that were sent
+//! earlier. It does not know what previous leaders refused, so it also rejects every request that has an
+//! idempotency key and was sent before the leader's term began.
+
+use engine::{DurationMillis, UnixMillis};
+
+use super::prehashed_map::PrehashedMap;
+
+/// Maximum time for which a sent request stays valid, regardless of the caller's deadline.
+pub const SENT_REQUEST_TTL: DurationMillis = DurationMillis(10_000);
+
+/// Maximum keys in each of the two generations of [`RefusedKeyFence`]. Together they take about 13 MB. At
+/// 100,000 refusals per second a generation lasts two seconds, longer than most requests are in transit.
+const KEYS_PER_GENERATION_MAX: usize = 200_000;
+
+/// Recently refused keys, kept in two maps ("generations"). When the older generation is evicted, the fence
+/// rejects all requests that were sent before that generation ended. Eviction can therefore reject a harmless
+/// old request, but never admits a delayed duplicate.
+#[derive(Debug, Default)]
+pub(super) struct RefusedKeyFence {
+    current_generation: PrehashedMap<[u8; 16], UnixMillis>,
+    previous_generation: PrehashedMap<[u8; 16], UnixMillis>,
+    /// Start of the current generation.
+    rotated_at: UnixMillis,
+    /// Start of the previous generation. Requests sent earlier are rejected regardless of key.
+    reject_all_before: UnixMillis,
+}
+
+impl RefusedKeyFence {
+    /// Records that an idempotency key was refused at `now`, which must never decrease.
+    pub(super) fn record_refusal(&mut self, key_hash: [u8; 16], now: UnixMillis) {
+        if self.current_generation.len() >= KEYS_PER_GENERATION_MAX
+            || now.since(self.rotated_at) > SENT_REQUEST_TTL
+        {
+            self.rotate(now);
+        }
+        self.current_generation.insert(key_hash, now);
+    }
+
+    /// Evicts the previous generation, and advances `reject_all_before` to cover the evicted refusals.
+    fn rotate(&mut self, now: UnixMillis) {
+        // Reuse the allocation to avoid repeated rehashing as the map grows.
+        std::mem::swap(&mut self.previous_generation, &mut self.current_generation);
+        self.current_generation.clear();
+        self.current_generation.shrink_to(self.previous_generation.len());
+        self.reject_all_before = self.rotated_at;
+        self.rotated_at = now;
+    }
+
+    /// Fences all requests sent before `now`, the start of the leader term.
+    pub(super) fn start_term(&mut self, now: UnixMillis) {
+        (self.rotated_at, self.reject_all_before) = (now, now);
+    }
+
+    /// Returns whether the key was, or may have been, refused at or after `sent_at`.
+    pub(super) fn is_fenced(&self, key_hash: &[u8; 16], sent_at: UnixMillis) -> bool {
+        #[cfg(feature = "injected-bugs")]
+        if engine::injected_bugs::is_active(engine::injected_bugs::Bug::DelayedDuplicate) {
+            return false;
+        }
+        // Skip the previous generation for requests sent after it ended, which is the common case.
+        let previous = (sent_at <= self.rotated_at).then_some(&self.previous_generation);
+        let refused_at = self.current_generation.get(key_hash).or_else(|| previous?.get(key_hash));
+        sent_at < self.reject_all_before || refused_at.is_some_and(|&refused_at| sent_at <= refused_at)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn key_hash(number: usize) -> [u8; 16] {
+        (number as u128).to_le_bytes()
+    }
+
+    #[test]
+    fn fences_only_requests_sent_up_to_refusal_of_their_key() {
+        let mut fence = RefusedKeyFence::default();
+        fence.record_refusal([1; 16], UnixMillis(100_000));
+        assert!(fence.is_fenced(&[1; 16], UnixMillis(99_999)));
+        assert!(fence.is_fenced(&[1; 16], UnixMillis(100_000)));
+        assert!(!fence.is_fenced(&[1; 16], UnixMillis(100_001)));
+        assert!(!fence.is_fenced(&[2; 16], UnixMillis(1)));
+        fence.record_refusal([2; 16], UnixMillis(100_000 + SENT_REQUEST_TTL.0));
+        assert!(fence.is_fenced(&[1; 16], UnixMillis(99_999)));
+    }
+
+    #[test]
+    fn fences_request_sent_at_moment_of_rotation() {
+        let mut fence = RefusedKeyFence::default();
+        fence.start_term(UnixMillis(100_000));
+        fence.record_refusal([1; 16], UnixMillis(100_005));
+        fence.rotate(UnixMillis(100_005));
+        assert!(fence.is_fenced(&[1; 16], UnixMillis(100_005)));
+        assert!(!fence.is_fenced(&[1; 16], UnixMillis(100_006)));
+    }
+
+    #[test]
+    fn fences_all_requests_sent_before_leader_term() {
+        let mut fence = RefusedKeyFence::default();
+        fence.start_term(UnixMillis(100_000));
+        assert!(fence.is_fenced(&[1; 16], UnixMillis(99_999)));
+        assert!(!fence.is_fenced(&[1; 16], UnixMillis(100_000)));
+    }
+
+    #[test]
+    fn evicted_keys_stay_fenced() {
+        let mut fence = RefusedKeyFence::default();
+        fence.record_refusal([1; 16], UnixMillis(100_000));
+        let much_later = UnixMillis(100_003 + 4 * SENT_REQUEST_TTL.0);
+        fence.record_refusal([3; 16], UnixMillis(100_002 + 2 * SENT_REQUEST_TTL.0));
+        fence.record_refusal([3; 16], much_later);
+        assert!(
+            !fence.current_generation.contains_key(&[1; 16])
+                && !fence.previous_generation.contains_key(&[1; 16])
+        );
+        assert!(fence.is_fenced(&[1; 16], UnixMillis(99_999)));
+        assert!(!fence.is_fenced(&[1; 16], UnixMillis(much_later.0 - SENT_REQUEST_TTL.0)));
+    }
+
+    #[test]
+    fn many_refusals_use_bounded_memory_and_stay_fenced() {
+        let mut fence = RefusedKeyFence::default();
+        let key_count = 3 * KEYS_PER_GENERATION_MAX;
+        let refused_at = |number: usize| UnixMillis(100_000 + number as u64 / 100);
+        for number in 0..key_count {
+            fence.record_refusal(key_hash(number), refused_at(number));
+        }
+        assert!(
+            fence.current_generation.len() + fence.previous_generation.len() <= 2 * KEYS_PER_GENERATION_MAX
+        );
+        for number in 0..key_count {
+            let sent_at = UnixMillis(refused_at(number).0 - 1);
+            assert!(fence.is_fenced(&key_hash(number), sent_at), "key {number}");
+        }
+        assert!(
+            !fence.is_fenced(&key_hash(key_count), refused_at(2 * KEYS_PER_GENERATION_MAX)),
+            "a new key is not fenced"
+        );
+    }
+}

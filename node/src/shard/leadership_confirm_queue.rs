@@ -1,0 +1,99 @@
+//! Delays replies to reads and to refused commands until a quorum confirms that this node is still the
+//! leader.
+//!
+//! These replies come from the applied state without a log entry. That state is stale on a leader that was
+//! deposed without knowing it. Each reply therefore waits for a round (one poll of a quorum, see
+//! [`super::leadership_check`]) that starts after the reply was computed. One round covers all replies that
+//! are waiting when it starts.
+//!
+//! A request forwarded by another node skips this queue if the two nodes form a quorum and the other node
+//! still voted for this leader after it received the request.
+
+use engine::UnixMillis;
+
+use super::inflight_keys::Waiter;
+use super::request::LeaderReply;
+
+pub(super) const UNCONFIRMED_REPLIES_MAX: usize = 200_000;
+
+/// A computed reply that is waiting for a leadership check.
+#[derive(Debug)]
+pub(super) struct PendingReply<R> {
+    pub(super) waiter: Waiter<R>,
+    pub(super) reply: LeaderReply,
+}
+
+/// Replies waiting for the current or the next round.
+#[derive(Debug)]
+pub(super) struct UnconfirmedReplies<R> {
+    round: u64,
+    is_round_running: bool,
+    current_round_replies: Vec<PendingReply<R>>,
+    next_round_replies: Vec<PendingReply<R>>,
+}
+
+impl<R> Default for UnconfirmedReplies<R> {
+    fn default() -> UnconfirmedReplies<R> {
+        UnconfirmedReplies {
+            round: 0,
+            is_round_running: false,
+            current_round_replies: Vec::new(),
+            next_round_replies: Vec::new(),
+        }
+    }
+}
+
+impl<R> UnconfirmedReplies<R> {
+    pub(super) fn is_full(&self) -> bool {
+        self.current_round_replies.len() + self.next_round_replies.len() >= UNCONFIRMED_REPLIES_MAX
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.current_round_replies.is_empty() && self.next_round_replies.is_empty()
+    }
+
+    /// Queues a reply for the next round.
+    pub(super) fn push(&mut self, pending: PendingReply<R>) {
+        self.next_round_replies.push(pending);
+    }
+
+    /// Starts a round for all waiting replies and returns its number. Returns `None` if a round is running or
+    /// nothing is waiting.
+    pub(super) fn start_round(&mut self) -> Option<u64> {
+        if self.is_round_running || self.next_round_replies.is_empty() {
+            return None;
+        }
+        self.round += 1;
+        self.is_round_running = true;
+        self.current_round_replies.append(&mut self.next_round_replies);
+        Some(self.round)
+    }
+
+    /// Finishes `round` and returns its replies. If `is_leader` is false, the replies wait for the next round
+    /// instead.
+    pub(super) fn finish_round(&mut self, round: u64, is_leader: bool) -> Vec<PendingReply<R>> {
+        if round != self.round {
+            return Vec::new();
+        }
+        self.is_round_running = false;
+        let replies = std::mem::take(&mut self.current_round_replies);
+        if is_leader {
+            return replies;
+        }
+        self.next_round_replies.splice(0..0, replies);
+        Vec::new()
+    }
+
+    /// Removes the replies whose deadline has passed.
+    pub(super) fn take_expired(&mut self, now: UnixMillis) -> Vec<PendingReply<R>> {
+        let is_expired = |pending: &mut PendingReply<R>| pending.waiter.not_after < now;
+        self.current_round_replies
+            .extract_if(.., is_expired)
+            .chain(self.next_round_replies.extract_if(.., is_expired))
+            .collect()
+    }
+
+    pub(super) fn drain(&mut self) -> Vec<PendingReply<R>> {
+        self.current_round_replies.drain(..).chain(self.next_round_replies.drain(..)).collect()
+    }
+}

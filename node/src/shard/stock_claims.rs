@@ -1,0 +1,56 @@
+//! Tracks the units that uncommitted reservation requests will take from a product's stock and from a buyer's
+//! purchase limits. These claims keep the leader from admitting two requests for the same unit.
+
+use std::collections::hash_map::Entry;
+
+use engine::{Availability, StockClaim};
+
+use super::prehashed_map::PrehashedMap;
+
+/// Claimed units, keyed by a hash of the limit that they count against. That limit is a product's stock, or a
+/// buyer's purchase limit for a product or product group. A hash collision only makes a request wait
+/// unnecessarily.
+#[derive(Debug, Default)]
+pub(super) struct PendingClaims {
+    claimed_units: PrehashedMap<u64, u64>,
+}
+
+impl PendingClaims {
+    /// Returns whether `availability.claim` still fits within every limit once all pending claims are
+    /// counted.
+    pub(super) fn allows(&self, availability: &Availability) -> bool {
+        let claim = &availability.claim;
+        let fits = |key: u64, free_units: u64| {
+            let claimed = self.claimed_units.get(&key).copied().unwrap_or(0);
+            claimed.saturating_add(u64::from(claim.units)) <= free_units
+        };
+        fits(claim.product_hash, availability.available)
+            && fits(claim.product_buyer_hash, availability.allowance)
+            && claim
+                .group_buyer_hash
+                .zip(availability.group_allowance)
+                .is_none_or(|(group, free_units)| fits(group, free_units))
+    }
+
+    pub(super) fn acquire(&mut self, claim: &StockClaim) {
+        for key in limit_keys(claim) {
+            *self.claimed_units.entry(key).or_default() += u64::from(claim.units);
+        }
+    }
+
+    pub(super) fn release(&mut self, claim: &StockClaim) {
+        for key in limit_keys(claim) {
+            let Entry::Occupied(mut entry) = self.claimed_units.entry(key) else {
+                panic!("claim released without being acquired");
+            };
+            *entry.get_mut() -= u64::from(claim.units);
+            if *entry.get() == 0 {
+                entry.remove();
+            }
+        }
+    }
+}
+
+fn limit_keys(claim: &StockClaim) -> impl Iterator<Item = u64> {
+    [claim.product_hash, claim.product_buyer_hash].into_iter().chain(claim.group_buyer_hash)
+}

@@ -1,0 +1,101 @@
+//! Reads entries back from the write-ahead log's segment files.
+
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use primitives::ShardId;
+
+use super::record::WalRecord;
+use super::shard::{EntryLocation, EntrySource};
+use crate::types::Entry;
+
+/// The maximum size of one read that covers several neighbouring entries.
+const READ_BYTES_MAX: u32 = 4 << 20;
+/// Two entries are read together only if at most this many bytes of other records lie between them.
+const GAP_BYTES_MAX: u32 = 16 << 10;
+
+/// Resolves `sources` to entries, with blocking reads for entries that are not cached.
+pub(super) fn load_entries(shard: ShardId, sources: Vec<EntrySource>) -> io::Result<Vec<Entry>> {
+    let mut entries = Vec::with_capacity(sources.len());
+    let mut adjacent_entries: Vec<(u64, EntryLocation)> = Vec::new();
+    for source in sources {
+        match source {
+            EntrySource::Stored(index, location) => {
+                if !can_coalesce(&adjacent_entries, &location) {
+                    read_adjacent_entries(shard, &mut adjacent_entries, &mut entries)?;
+                }
+                adjacent_entries.push((index, location));
+            }
+            EntrySource::Cached(entry) => {
+                read_adjacent_entries(shard, &mut adjacent_entries, &mut entries)?;
+                entries.push(entry);
+            }
+        }
+    }
+    read_adjacent_entries(shard, &mut adjacent_entries, &mut entries)?;
+    Ok(entries)
+}
+
+/// Reads one entry with blocking I/O.
+pub(super) fn read_entry(shard: ShardId, index: u64, location: &EntryLocation) -> io::Result<Entry> {
+    let bytes = read_bytes(location, location.offset, location.bytes)?;
+    decode_entry(shard, index, location, &bytes)
+}
+
+/// Returns `true` if `location` is close enough to the entries in `adjacent_entries` for one read to cover them all.
+fn can_coalesce(adjacent_entries: &[(u64, EntryLocation)], location: &EntryLocation) -> bool {
+    let (Some((_, first)), Some((_, last))) = (adjacent_entries.first(), adjacent_entries.last()) else {
+        return true;
+    };
+    let gap = location.offset.checked_sub(last.offset + last.bytes);
+    Arc::ptr_eq(&last.segment, &location.segment)
+        && gap.is_some_and(|gap| gap <= GAP_BYTES_MAX)
+        && location.offset + location.bytes - first.offset <= READ_BYTES_MAX
+}
+
+/// Reads all neighbouring entries in `adjacent_entries` with one read, adds them to `entries` and empties `adjacent_entries`.
+fn read_adjacent_entries(
+    shard: ShardId,
+    adjacent_entries: &mut Vec<(u64, EntryLocation)>,
+    entries: &mut Vec<Entry>,
+) -> io::Result<()> {
+    let (Some((_, first)), Some((_, last))) = (adjacent_entries.first(), adjacent_entries.last()) else {
+        return Ok(());
+    };
+    let start = first.offset;
+    let bytes = read_bytes(first, start, last.offset + last.bytes - start)?;
+    for (index, location) in adjacent_entries.drain(..) {
+        let from = (location.offset - start) as usize;
+        let record = bytes.slice(from..from + location.bytes as usize);
+        entries.push(decode_entry(shard, index, &location, &record)?);
+    }
+    Ok(())
+}
+
+fn read_bytes(location: &EntryLocation, offset: u32, len: u32) -> io::Result<Bytes> {
+    let segment = &location.segment;
+    let mut buffer = vec![0; len as usize];
+    segment.file.read_at(offset.into(), &mut buffer).map_err(|error| {
+        io::Error::new(
+            error.kind(),
+            format!("cannot read {} at byte {offset}: {error}", segment.path.display()),
+        )
+    })?;
+    Ok(buffer.into())
+}
+
+fn decode_entry(shard: ShardId, index: u64, location: &EntryLocation, record: &Bytes) -> io::Result<Entry> {
+    let corrupt = |reason: String| {
+        let error = location.segment.corruption_error(location.offset, reason);
+        io::Error::new(io::ErrorKind::InvalidData, error.to_string())
+    };
+    match WalRecord::decode(record, location.segment.checksum_seed).map_err(corrupt)? {
+        (record_shard, WalRecord::Append(entry) | WalRecord::Relocated(entry), _)
+            if record_shard == shard && entry.log_id.index == index =>
+        {
+            Ok(entry)
+        }
+        _ => Err(corrupt(format!("expected entry {index} of shard {shard}"))),
+    }
+}

@@ -1,0 +1,226 @@
+//! Pool of outgoing connections, keyed by node id.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use super::connection::{OutgoingRequest, SentRequest, decode_response, encode_call_body};
+use super::match_index::MatchIndex;
+use super::peer::{Peer, RefusedDialTimes};
+use crate::blocking::lock;
+use crate::fatal_exit::abort_on_panic;
+use crate::peer::stream::FrameBody;
+use crate::peer::{CallKind, Error, FrameKind, Options, TrafficCounters, wire};
+use crate::types::{NodeId, Vote};
+
+/// Shared pool with one connection per peer, opened on first use and maintained from then on.
+#[derive(Debug, Clone)]
+pub struct PeerPool {
+    inner: Arc<Inner>,
+}
+
+#[derive(Debug)]
+struct Inner {
+    options: Options,
+    peers: Mutex<BTreeMap<NodeId, Arc<Peer>>>,
+    /// Keyed by node and shard.
+    match_indexes: Mutex<BTreeMap<(NodeId, u16), Arc<MatchIndex>>>,
+    refused_dials: watch::Sender<RefusedDialTimes>,
+    counters: Arc<TrafficCounters>,
+    next_stream_id: AtomicU64,
+    stop: CancellationToken,
+    tasks: TaskTracker,
+    /// Runtime for all connection tasks. Otherwise a task would run on the thread that sends the first
+    /// request, which may be busy serving clients.
+    runtime: Handle,
+}
+
+impl PeerPool {
+    /// Creates a pool without connecting. Addresses are `host:port` and are resolved on each dial.
+    ///
+    /// # Panics
+    /// Panics outside of a Tokio runtime.
+    pub fn new(options: Options, addresses: impl IntoIterator<Item = (NodeId, String)>) -> Self {
+        let peers = addresses.into_iter().map(|(node, address)| (node, Arc::new(Peer::new(node, &address))));
+        let inner = Inner {
+            peers: Mutex::new(peers.collect()),
+            options,
+            match_indexes: Mutex::default(),
+            refused_dials: watch::Sender::default(),
+            counters: Arc::default(),
+            next_stream_id: AtomicU64::new(1),
+            stop: CancellationToken::new(),
+            tasks: TaskTracker::new(),
+            runtime: Handle::current(),
+        };
+        Self { inner: Arc::new(inner) }
+    }
+
+    pub(super) fn options(&self) -> &Options {
+        &self.inner.options
+    }
+
+    /// Returns the match index tracker of `node` for `shard`.
+    pub fn match_index(&self, node: NodeId, shard: u16) -> Arc<MatchIndex> {
+        Arc::clone(lock(&self.inner.match_indexes).entry((node, shard)).or_default())
+    }
+
+    /// Forgets which entries of `shard` were acknowledged by `node`. A late response updates only the
+    /// discarded [`MatchIndex`], not its replacement.
+    pub(super) fn reset_match_index(&self, node: NodeId, shard: u16) {
+        lock(&self.inner.match_indexes).remove(&(node, shard));
+    }
+
+    pub(super) fn next_stream_id(&self) -> u64 {
+        self.inner.next_stream_id.fetch_add(1, Ordering::Relaxed)
+    }
+
+    pub fn counters(&self) -> &Arc<TrafficCounters> {
+        &self.inner.counters
+    }
+
+    /// Sets a node's address. A connection to a different address is closed and its pending requests fail.
+    pub fn set_address(&self, node: NodeId, address: &str) {
+        let peer =
+            lock(&self.inner.peers).entry(node).or_insert_with(|| Arc::new(Peer::new(node, address))).clone();
+        peer.set_address(address);
+    }
+
+    pub(crate) fn set_address_if_unknown(&self, node: NodeId, address: &str) {
+        lock(&self.inner.peers).entry(node).or_insert_with(|| Arc::new(Peer::new(node, address)));
+    }
+
+    pub fn address(&self, node: NodeId) -> Option<String> {
+        lock(&self.inner.peers).get(&node).map(|peer| peer.address().to_string())
+    }
+
+    /// Closes the connection to `node` and stops reconnecting.
+    pub fn remove(&self, node: NodeId) {
+        if let Some(peer) = lock(&self.inner.peers).remove(&node) {
+            peer.remove();
+        }
+        lock(&self.inner.match_indexes).retain(|(id, _), _| *id != node);
+    }
+
+    /// Sends one call (application-level RPC) to the node at `address`, over a temporary connection. Neither
+    /// node records the other as a peer.
+    ///
+    /// This makes it safe to call a node of another cluster, which may reject the local node's id as already
+    /// used. On a normal connection, that rejection would mark the local node as evicted from its own
+    /// cluster.
+    ///
+    /// # Errors
+    /// Fails if the address is unreachable, the handshake fails, or the node refuses the call.
+    pub async fn call_via_temporary_connection(
+        &self,
+        node: NodeId,
+        address: &str,
+        kind: CallKind,
+        body: Bytes,
+        deadline: Instant,
+    ) -> Result<Bytes, Error> {
+        let options = Options { registry: self.options().registry.detached_copy(), ..self.options().clone() };
+        let peers = PeerPool::new(options, [(node, address.to_owned())]);
+        let _disconnect = peers.inner.stop.clone().drop_guard();
+        let response = peers.call(node, 0, kind, body, deadline).await;
+        // The remote node's rejection message would wrongly blame the local data directory, so return
+        // `OtherCluster` instead.
+        if peers.options().registry.is_evicted() { Err(Error::OtherCluster { node }) } else { response }
+    }
+
+    /// Returns the currently connected nodes. A node is not connected until it is first dialled.
+    pub fn connected_nodes(&self) -> Vec<NodeId> {
+        lock(&self.inner.peers).iter().filter(|(_, peer)| peer.is_up()).map(|(&node, _)| node).collect()
+    }
+
+    /// Subscribes to refused connection attempts. A refusal indicates that the peer's process is gone.
+    pub fn watch_refused_dials(&self) -> watch::Receiver<RefusedDialTimes> {
+        self.inner.refused_dials.subscribe()
+    }
+
+    /// Starts connecting to every known node and maintains the connections.
+    ///
+    /// # Errors
+    /// Fails if this node is shutting down.
+    pub fn connect_all(&self) -> Result<(), Error> {
+        let nodes: Vec<NodeId> = lock(&self.inner.peers).keys().copied().collect();
+        nodes.into_iter().try_for_each(|node| self.get_or_start_peer(node).map(drop))
+    }
+
+    /// Sends an application-level RPC (a call) for `shard` to `node` and waits for the response.
+    ///
+    /// At most `Options::calls_max` calls and `Options::call_bytes_max` bytes are in flight per node. Further
+    /// calls wait for capacity until their deadline.
+    ///
+    /// # Errors
+    /// Fails immediately if the node is known to be down. [`Error::is_outcome_unknown`] indicates whether a
+    /// failed call may have taken effect.
+    pub async fn call(
+        &self,
+        node: NodeId,
+        shard: u16,
+        kind: CallKind,
+        body: Bytes,
+        deadline: Instant,
+    ) -> Result<Bytes, Error> {
+        self.inner.counters.count_call(kind);
+        let request =
+            OutgoingRequest { kind: FrameKind::Call, shard, body: encode_call_body(kind, body), deadline };
+        let mut sent = self.send(node, request).await?;
+        sent.wait_for_response(deadline).await
+    }
+
+    /// Returns the current vote of `node` in `shard`, or `None` if it has never voted.
+    pub async fn fetch_vote(
+        &self,
+        node: NodeId,
+        shard: u16,
+        deadline: Instant,
+    ) -> Result<Option<Vote>, Error> {
+        let request = OutgoingRequest { kind: FrameKind::GetVote, shard, body: FrameBody::new(), deadline };
+        let body = self.send(node, request).await?.wait_for_response(deadline).await?;
+        decode_response::<wire::CurrentVote>(node, &body).map(|response| response.0.map(Vote::from))
+    }
+
+    pub(super) async fn send(&self, node: NodeId, request: OutgoingRequest) -> Result<SentRequest, Error> {
+        let connection = self.get_or_start_peer(node)?.connection(request.deadline).await?;
+        connection.send(request).await
+    }
+
+    /// Returns the peer, starting its connection task on first use.
+    pub(super) fn get_or_start_peer(&self, node: NodeId) -> Result<Arc<Peer>, Error> {
+        let peer = lock(&self.inner.peers).get(&node).cloned().ok_or(Error::NoAddress { node })?;
+        if self.inner.stop.is_cancelled() {
+            return Err(Error::Unreachable { node, reason: "this node is shutting down".into() });
+        }
+        if peer.try_start() {
+            let (peer, options) = (peer.clone(), self.inner.options.clone());
+            let (counters, refused_dials) = (self.inner.counters.clone(), self.inner.refused_dials.clone());
+            let stopped = self.inner.stop.clone().cancelled_owned();
+            let task = async move {
+                tokio::select! {
+                    () = peer.keep_connected(&options, &counters, &refused_dials) => {}
+                    () = peer.wait_until_removed() => peer.stop("the peer is no longer a member"),
+                    () = stopped => peer.stop("this node is shutting down"),
+                }
+            };
+            self.inner.tasks.spawn_on(abort_on_panic(task), &self.inner.runtime);
+        }
+        Ok(peer)
+    }
+
+    /// Closes all connections and waits for their tasks. Pending requests fail with
+    /// [`Error::ConnectionLost`], later ones with [`Error::Unreachable`].
+    pub async fn shutdown(&self) {
+        self.inner.stop.cancel();
+        self.inner.tasks.close();
+        self.inner.tasks.wait().await;
+    }
+}

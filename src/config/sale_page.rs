@@ -1,0 +1,148 @@
+//! Parses the `[shop]` configuration section, which sets up the sale page that flashsale serves to buyers.
+
+use std::collections::BTreeSet;
+
+use engine::GroupId;
+use gateway::{CaptchaService, CaptchaWidget, ContactDetails, PaymentFormKind, SalePageConfig, ShopProfile};
+use payment::config::Accounts;
+use reqwest::Url;
+use serde::{Deserialize, Deserializer};
+
+use super::auth::BuyerAuthConfig;
+use super::deserializers::deserialize_and_convert;
+use super::error::Error;
+use super::limits::CaptchaConfig;
+use super::model::Config;
+use super::settings::RawSettings;
+
+const NAME_CHARACTERS_MAX: usize = 200;
+const URL_BYTES_MAX: usize = 2_048;
+/// Prefix of the payment simulator's publishable keys. Stripe.js rejects these keys, so the sale page offers
+/// test cards instead of Stripe's form.
+const SIMULATOR_KEY_PREFIX: &str = "pk_test_flashsale_";
+
+#[derive(Deserialize)]
+struct ShopSection {
+    enabled: bool,
+    #[serde(deserialize_with = "groups")]
+    groups: Option<BTreeSet<GroupId>>,
+    #[serde(deserialize_with = "name")]
+    name: Option<String>,
+    #[serde(deserialize_with = "web_url")]
+    logo_url: Option<String>,
+    #[serde(deserialize_with = "color")]
+    color: Option<String>,
+    #[serde(deserialize_with = "web_url")]
+    login_url: Option<String>,
+    #[serde(deserialize_with = "web_url")]
+    checkout_url: Option<String>,
+    contact: ContactDetails,
+    captcha: Option<CaptchaService>,
+}
+
+/// Reads `[shop]`, or returns `None` if the sale page is off. `config` holds the other sections, already
+/// read.
+pub(super) fn read(settings: &RawSettings, config: &Config) -> Result<Option<SalePageConfig>, Error> {
+    let ShopSection { enabled, groups, name, logo_url, color, login_url, checkout_url, contact, captcha } =
+        settings.parse_section("shop")?;
+    if !enabled {
+        return Ok(None);
+    }
+    if matches!(config.auth.buyers, BuyerAuthConfig::Service) {
+        let message = "`shop.enabled` is true, but with `auth.buyers` = \"service\" a browser cannot buy; set \
+                       `auth.buyers` = \"jwt\" and configure [auth.jwt]";
+        return Err(settings.error_at("shop.enabled", message));
+    }
+    let build_captcha_widget = |verifier: &CaptchaConfig| {
+        let service = captcha.or_else(|| captcha_service(verifier.url.host()?));
+        let service =
+            service.ok_or_else(|| settings.missing_key_error("shop.captcha", "limits.verifier.url"))?;
+        Ok::<_, Error>(CaptchaWidget { service, action: verifier.action.clone() })
+    };
+    if captcha.is_some() && config.limits.captcha.is_none() {
+        return Err(settings.missing_key_error("limits.verifier.url", "shop.captcha"));
+    }
+    Ok(Some(SalePageConfig {
+        groups,
+        profile: ShopProfile { name, logo_url, color, login_url, checkout_url, contact },
+        payment_form: config.payment.as_ref().map(|payment| payment_form(&payment.accounts)),
+        captcha: config.limits.captcha.as_ref().map(build_captcha_widget).transpose()?,
+    }))
+}
+
+fn payment_form(accounts: &Accounts) -> PaymentFormKind {
+    let is_simulator =
+        accounts.iter().all(|account| account.publishable_key.starts_with(SIMULATOR_KEY_PREFIX));
+    if is_simulator { PaymentFormKind::TestCards } else { PaymentFormKind::Stripe }
+}
+
+/// Recognizes a CAPTCHA service by the host of its verification URL.
+fn captcha_service(host: &str) -> Option<CaptchaService> {
+    match host.to_ascii_lowercase().rsplit('.').collect::<Vec<_>>()[..] {
+        ["com", "cloudflare", ..] => Some(CaptchaService::Turnstile),
+        ["com", "hcaptcha", ..] => Some(CaptchaService::Hcaptcha),
+        ["com", "google", ..] | ["net", "recaptcha", ..] => Some(CaptchaService::Recaptcha),
+        _ => None,
+    }
+}
+
+/// Rejects an empty list, which could mean either all product groups or none.
+fn groups<'de, D: Deserializer<'de>>(input: D) -> Result<Option<BTreeSet<GroupId>>, D::Error> {
+    deserialize_and_convert(input, |names: Option<Vec<String>>| match names {
+        None => Some(None),
+        Some(names) if names.is_empty() => None,
+        Some(names) => names.iter().map(|name| name.parse().ok()).collect::<Option<_>>().map(Some),
+    })
+}
+
+/// Deserializes optional text with `parse`. Blank text counts as not set, so an environment variable can
+/// unset a value.
+fn optional_text<'de, D: Deserializer<'de>>(
+    input: D,
+    parse: fn(&str) -> Option<String>,
+) -> Result<Option<String>, D::Error> {
+    deserialize_and_convert(input, |text: Option<String>| match text.as_deref().map(str::trim) {
+        None | Some("") => Some(None),
+        Some(text) => parse(text).map(Some),
+    })
+}
+
+fn name<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
+    optional_text(input, |name| {
+        (name.chars().count() <= NAME_CHARACTERS_MAX && !name.contains(char::is_control))
+            .then(|| name.to_owned())
+    })
+}
+
+/// Accepts only HTTP and HTTPS URLs, because the sale page navigates to them and a `javascript:` URL would
+/// run code. Rejects URLs with credentials, because every buyer can read them.
+fn web_url<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
+    optional_text(input, |text| {
+        let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"))?;
+        let has_no_credentials = url.username().is_empty() && url.password().is_none();
+        (has_no_credentials && url.as_str().len() <= URL_BYTES_MAX).then(|| url.into())
+    })
+}
+
+fn color<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
+    optional_text(input, parse_color)
+}
+
+/// Converts `#rrggbb` or `#rgb`, with or without `#`, or `rgb(r, g, b)` to `#rrggbb`.
+fn parse_color(text: &str) -> Option<String> {
+    let text = text.to_ascii_lowercase();
+    let channels: Vec<u8> = match text.strip_prefix("rgb(").and_then(|rest| rest.strip_suffix(')')) {
+        Some(list) => {
+            let numbers = list.split([',', ' ']).filter(|number| !number.is_empty());
+            numbers.map(|number| number.parse().ok()).collect::<Option<_>>()?
+        }
+        None => match text.strip_prefix('#').unwrap_or(&text) {
+            short if short.len() == 3 => {
+                hex::decode(short.bytes().flat_map(|digit| [digit; 2]).collect::<Vec<_>>())
+            }
+            digits => hex::decode(digits),
+        }
+        .ok()?,
+    };
+    (channels.len() == 3).then(|| format!("#{}", hex::encode(channels)))
+}

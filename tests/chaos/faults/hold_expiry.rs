@@ -1,0 +1,76 @@
+//! Tests holds (unpaid reservations) whose expiry time passes while their shard has no leader. They must
+//! expire neither early nor late.
+
+use std::time::{Duration, Instant};
+
+use cluster::invariants::wait_until_caught_up;
+use cluster::{
+    AvailabilityProbe, Cluster, ClusterSettings, LinkState, NODE_IDS, Product, by_test_run_length,
+    let_time_pass,
+};
+
+use super::hold_helpers::{assert_expire_on_time, poll_until_expired, reserve_for_buyers};
+
+const HOLD_COUNT: u64 = 40;
+/// Time between killing the leader and the first hold's expiry. It is too short for an election to finish.
+const KILL_LEAD_TIME: Duration = Duration::from_millis(150);
+/// How long all nodes stay down in the full outage test.
+const DOWNTIME: Duration = Duration::from_millis(2_500);
+
+#[tokio::test]
+async fn holds_expire_on_time_across_failover() {
+    let mut cluster = Cluster::start_with_proxies(ClusterSettings::default()).await;
+    let hold_duration = Duration::from_secs(by_test_run_length(2, 4));
+    let mut probe = AvailabilityProbe::start(&cluster).await;
+    cluster
+        .api
+        .put_product(&Product::new("shoe", HOLD_COUNT).with_hold_seconds(hold_duration.as_secs()))
+        .await;
+    let holds = reserve_for_buyers(&cluster.api, NODE_IDS[0], "shoe", hold_duration, 0..HOLD_COUNT).await;
+    let first_grant_at = holds.iter().map(|hold| hold.granted_at).min().expect("at least one hold");
+    let leader = cluster.leader_of("shoe").await;
+    let pollers = poll_until_expired(&cluster.api, holds);
+    tokio::time::sleep_until((first_grant_at + hold_duration - KILL_LEAD_TIME).into()).await;
+    // Blackhole the leader's links first. Otherwise the followers would see its connections close and elect a
+    // new leader at once, before any hold is due to expire.
+    cluster.set_node_links(leader, LinkState::Blackhole);
+    cluster.kill(&[leader]);
+    let killed_at = Instant::now();
+    let recovered_at = killed_at + probe.assert_recovers(killed_at).await;
+    assert!(first_grant_at + hold_duration < recovered_at, "no hold was due during the outage");
+    assert_expire_on_time(pollers, |_| Some(recovered_at)).await;
+    cluster.set_node_links(leader, LinkState::Healthy);
+    cluster.start_and_wait(&[leader]).await;
+    assert_all_units_available(&cluster).await;
+}
+
+#[tokio::test]
+async fn holds_expire_on_time_across_full_outage() {
+    let mut cluster = Cluster::start(ClusterSettings::default()).await;
+    let hold_duration = Duration::from_secs(4);
+    let mut probe = AvailabilityProbe::start(&cluster).await;
+    cluster
+        .api
+        .put_product(&Product::new("shoe", HOLD_COUNT).with_hold_seconds(hold_duration.as_secs()))
+        .await;
+    let holds = reserve_for_buyers(&cluster.api, NODE_IDS[0], "shoe", hold_duration, 0..HOLD_COUNT).await;
+    let pollers = poll_until_expired(&cluster.api, holds);
+    cluster.kill(&NODE_IDS);
+    // Holds keep aging during the outage.
+    let_time_pass(DOWNTIME).await;
+    NODE_IDS.into_iter().for_each(|node| cluster.start_node(node));
+    let healed_at = Instant::now();
+    let recovered_at = healed_at + probe.assert_recovers(healed_at).await;
+    assert_expire_on_time(pollers, |_| Some(recovered_at)).await;
+    cluster.wait_until_ready().await;
+    assert_all_units_available(&cluster).await;
+}
+
+/// Asserts that every node shows all units as available.
+async fn assert_all_units_available(cluster: &Cluster) {
+    wait_until_caught_up(cluster).await;
+    for node in NODE_IDS {
+        let stock = cluster.api.stock(node, "shoe").await.expect("node responds");
+        assert_eq!([&stock["available"], &stock["held"], &stock["sold"]], [HOLD_COUNT, 0, 0], "node {node}");
+    }
+}

@@ -1,0 +1,83 @@
+//! Tests restarting a node without its data directory, without its log, or from an older copy of its data.
+//! Such a node may have lost acknowledged writes, so it must refuse to start or be rejected by the cluster.
+
+use std::path::Path;
+use std::time::Duration;
+
+use cluster::{BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, ShardState, wait_until};
+
+const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
+/// A follower counts as caught up under load if it lags by at most this many log entries.
+const LAG_ENTRIES_MAX: u64 = 64;
+
+#[tokio::test]
+async fn node_is_rejected_until_its_directory_is_restored() {
+    let mut cluster = Cluster::start(ClusterSettings::default()).await;
+    let load = BuyerLoad::start(&cluster, Product::new("shoe", 200), LoadProfile::default()).await;
+    load.wait_for_reserved_units(20).await;
+    cluster.kill(&[2]);
+    let (data, moved) = (cluster.data_dir(2), cluster.data_dir(2).with_extension("aside"));
+    std::fs::rename(&data, &moved).expect("rename succeeds");
+    let exit = cluster.start_expecting_exit(2).await;
+    exit.assert_last_stderr_line(1, &["node 2", "restore access to its original directory"]);
+    load.wait_for_reserved_units(20).await;
+
+    std::fs::remove_dir_all(&data).expect("new directory is removed");
+    std::fs::rename(&moved, &data).expect("rename succeeds");
+
+    let (log, moved) = (data.join("log"), data.join("log-aside"));
+    std::fs::rename(&log, &moved).expect("rename succeeds");
+    let exit = cluster.start_expecting_exit(2).await;
+    exit.assert_last_stderr_line(1, &[&format!("{} has no segments", log.display())]);
+    std::fs::rename(&moved, &log).expect("rename succeeds");
+    cluster.start_and_wait(&[2]).await;
+    let is_lagging = async || {
+        let shards = cluster.api.shards(1).await.unwrap_or_default();
+        let index = |shard: &ShardState, node| shard.replica(node).map_or(0, |replica| replica.applied_index);
+        shards.iter().any(|shard| index(shard, 2) + LAG_ENTRIES_MAX < index(shard, 1))
+    };
+    wait_until("node 2 has caught up", WAIT_TIMEOUT, || async { !is_lagging().await }).await;
+    load.wait_for_reserved_units(20).await;
+    load.stop().await;
+}
+
+#[tokio::test]
+async fn node_with_outdated_data_exits_and_refuses_to_restart() {
+    let mut cluster = Cluster::start(ClusterSettings::default()).await;
+    // Use a shard that node 2 does not lead, so that the leader remembers what node 2 acknowledged.
+    let load = BuyerLoad::start(&cluster, Product::on_shard(0, "shoe", 1_000), LoadProfile::default()).await;
+    load.wait_for_reserved_units(20).await;
+    cluster.kill(&[2]);
+    let (data, older) = (cluster.data_dir(2), cluster.data_dir(2).with_extension("older"));
+    copy_dir(&data, &older);
+    cluster.start_and_wait(&[2]).await;
+    load.wait_for_reserved_units(60).await;
+
+    cluster.kill(&[2]);
+    std::fs::remove_dir_all(&data).expect("directory is removed");
+    std::fs::rename(&older, &data).expect("rename succeeds");
+    cluster.start_expecting_exit(2).await.assert_fails(1, "lost acknowledged entries");
+    cluster
+        .start_expecting_exit(2)
+        .await
+        .assert_last_stderr_line(1, &["refusing to start", "with a new one"]);
+
+    load.wait_for_reserved_units(20).await;
+    load.stop().await;
+    for node in [1, 3] {
+        assert_eq!(cluster.node(node).count_in_log("panicked"), 0, "the other nodes must not panic");
+    }
+}
+
+fn copy_dir(from: &Path, to: &Path) {
+    std::fs::create_dir(to).expect("directory is created");
+    for entry in std::fs::read_dir(from).expect("a directory") {
+        let entry = entry.expect("directory entry is readable");
+        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        if from.is_dir() {
+            copy_dir(&from, &to);
+        } else {
+            std::fs::copy(&from, &to).expect("file is copied");
+        }
+    }
+}

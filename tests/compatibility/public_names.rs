@@ -1,0 +1,220 @@
+//! Tests that this build still has every public name of the last release: flags, JSON fields, settings,
+//! metrics and error codes. The ignored `record` test saves the released binary's names as a fixture.
+
+use std::collections::BTreeSet;
+use std::process::Stdio;
+
+use cluster::invariants::wait_until_caught_up;
+use cluster::{ApiRequest, Cluster, ClusterSettings, NODE_IDS, ProviderSimulator};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+use tokio::io::{AsyncBufReadExt, BufReader};
+
+use crate::recorded_call::{json_array, json_str, record_get};
+use crate::sale::{self, WebhookReceiver, index_by_id, poll_events};
+use crate::{RELEASED_COMMIT, cli, fixture, openapi};
+
+#[tokio::test]
+async fn released_names_still_exist() {
+    let (names, document) = collect_public_names(include_str!("../../docs/metrics.md")).await;
+    let mut breaking_changes = openapi::breaking_changes(&document);
+    let released = fixture::read("names.txt");
+    breaking_changes.extend(
+        released.lines().filter(|name| !names.0.contains(*name)).map(|name| format!("removed: {name}")),
+    );
+    assert!(breaking_changes.is_empty(), "{breaking_changes:#?}");
+}
+
+#[tokio::test]
+#[ignore = "writes fixtures; run `.ci/extended record`"]
+async fn record() {
+    let mut git = std::process::Command::new("git");
+    let output =
+        git.args(["show", &format!("{RELEASED_COMMIT}:docs/metrics.md")]).output().expect("git runs");
+    assert!(output.status.success(), "{output:?}");
+    let (names, document) = collect_public_names(&String::from_utf8_lossy(&output.stdout)).await;
+    fixture::write("names.txt", names.0.into_iter().map(|name| name + "\n").collect::<String>());
+    fixture::write("openapi.json", format!("{document}\n"));
+}
+
+/// Runs the flashsale binary, and returns its public names and its OpenAPI document.
+async fn collect_public_names(metrics_reference: &str) -> (PublicNames, Value) {
+    // Some metrics exist only after a sale, or only with TLS, a payment provider and a webhook configured.
+    let receiver = WebhookReceiver::start().await;
+    let mut cluster = Cluster::prepare(ClusterSettings {
+        has_tls: true,
+        webhook_url: Some(receiver.url.clone()),
+        supports_released_binary: true,
+        ..ClusterSettings::with_provider()
+    });
+    let _provider = ProviderSimulator::start(&cluster, "").await;
+    cluster.start_all().await;
+    let mut cursor = sale::await_subscription(&cluster, &receiver).await;
+    sale::run(&cluster.api, 1, "sale").await;
+    wait_until_caught_up(&cluster).await;
+    let events = index_by_id(&poll_events(&cluster.api, 1, &mut cursor).await);
+    receiver.await_events(&events).await;
+
+    let mut names = PublicNames::default();
+    receiver.deliveries().iter().for_each(|delivery| names.add_fields("webhook ", delivery));
+    names.add_flags(&cluster).await;
+    names.add_json_output(&cluster).await;
+    names.add_exit_codes(&cluster).await;
+    names.add_label_values(metrics_reference);
+    for node in NODE_IDS {
+        names.add_metrics(&get_text(&cluster, node, "/metrics").await);
+    }
+    for link in get_text(&cluster, 1, "/problems").await.split('"') {
+        names.0.extend(link.strip_prefix("/problems/").map(|code| format!("problem {code}")));
+    }
+    let document = record_get(&cluster.api, 1, "/openapi.json").await.response;
+    cluster.kill(&NODE_IDS);
+    names.add_ready_line_fields(&cluster, "simulator", "--port 0 --virtual-clock").await;
+    // `--port` is a hidden alias that `add_flags` cannot find in the help, so check it by using it here.
+    names.add_ready_line_fields(&cluster, "up", "--port 0").await;
+    (names, document)
+}
+
+async fn get_text(cluster: &Cluster, node: u64, path: &str) -> String {
+    cluster
+        .api
+        .client
+        .send_for_text(node, &ApiRequest::get(path).with_admin_token())
+        .await
+        .expect("a response")
+}
+
+#[derive(Default)]
+struct PublicNames(BTreeSet<String>);
+
+impl PublicNames {
+    /// Adds subcommands, flags, their environment variables and their possible values.
+    async fn add_flags(&mut self, cluster: &Cluster) {
+        let mut pending = vec![String::new()];
+        while let Some(command) = pending.pop() {
+            let help = cli::run_cli(cluster, &format!("{command} -h")).await;
+            let subcommands = help.lines().skip_while(|line| *line != "Commands:").skip(1);
+            for line in
+                subcommands.take_while(|line| !line.is_empty()).filter(|line| !line.starts_with("   "))
+            {
+                pending.extend(line.split_whitespace().next().map(|name| format!("{command} {name}")));
+            }
+            for line in help.lines().filter(|line| line.starts_with("  -") || line.starts_with("      --")) {
+                let flags = line.split([' ', ',', '[']).filter(|word| !word.is_empty());
+                self.0.extend(
+                    flags.take_while(|word| word.starts_with('-')).map(|flag| format!("cli{command} {flag}")),
+                );
+            }
+            let unwrapped = help.split_whitespace().collect::<Vec<_>>().join(" ");
+            for (kind, opening) in [("env", "[env: "), ("value", "[possible values: ")] {
+                let lists = unwrapped.split(opening).skip(1).filter_map(|rest| rest.split(['=', ']']).next());
+                self.0.extend(
+                    lists.flat_map(|list| list.split(", ")).map(|name| format!("cli{command} {kind} {name}")),
+                );
+            }
+        }
+    }
+
+    /// Adds the fields of `--json` output, and the configuration keys that `config check` lists.
+    async fn add_json_output(&mut self, cluster: &Cluster) {
+        let orders = record_get(&cluster.api, 1, "/v1/orders?status=confirmed").await.response;
+        let order =
+            json_array(&orders["data"]).iter().find(|order| order["buyer_id"] == "keeps").expect("an order");
+        cluster.write_other_cluster_config("restored", &NODE_IDS, false);
+        for (command, args) in [
+            ("product put", "cap --name Cap --price 900 --currency usd --stock 50"),
+            ("product show", "cap"),
+            ("product list", ""),
+            ("product adjust", "cap --delta -1 --reason damaged"),
+            ("product pause", "cap"),
+            ("product resume", "cap"),
+            // This also covers the `demo` command, which prints the same JSON report as `rehearse`.
+            ("rehearse", "--product cap --rate 10 --duration 1"),
+            ("product archive", "cap"),
+            ("order list", &format!("--product {}", json_str(&order["product_id"]))),
+            ("order refund", &format!("{} --amount 1", json_str(&order["id"]))),
+            ("audit", ""),
+            ("reconcile", "--config cluster.toml"),
+            ("cluster status", ""),
+            ("backup", "--out backup"),
+            ("restore", "--from backup --config restored.toml"),
+            ("certs", "--config cluster.toml --out more-certificates"),
+            ("config check", "--config cluster.toml"),
+        ] {
+            let output = cli::run_cli(cluster, &format!("{command} {args} --json")).await;
+            let output: Value = serde_json::from_str(&output).expect("one JSON value");
+            self.add_fields(&format!("json {command} "), &output);
+            self.0.extend(
+                json_array(&output["settings"])
+                    .iter()
+                    .map(|setting| format!("config {}", json_str(&setting["key"]))),
+            );
+        }
+    }
+
+    async fn add_exit_codes(&mut self, cluster: &Cluster) {
+        for args in ["product show missing", "product show a/b", "product", "config check --config missing"] {
+            let output = cli::cli_command(cluster, args).output().await.expect("the binary runs");
+            self.0.insert(format!("exit {args}: {}", output.status.code().expect("an exit code")));
+        }
+    }
+
+    /// Adds the fields of the JSON line that a long-running command prints once it is ready.
+    async fn add_ready_line_fields(&mut self, cluster: &Cluster, name: &str, args: &str) {
+        let mut command = cli::cli_command(cluster, &format!("{name} {args} --json"));
+        command.env("FLASHSALE__STORAGE__SEGMENT_BYTES", "1048576").stdout(Stdio::piped());
+        let mut child = command.spawn().expect("the binary runs");
+        let mut lines = BufReader::new(child.stdout.take().expect("piped")).lines();
+        let line = lines.next_line().await.expect("UTF-8").expect("the command starts");
+        self.add_fields(&format!("json {name} "), &serde_json::from_str(&line).expect("valid JSON"));
+        let pid = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)).expect("a process id");
+        kill_process(pid, Signal::TERM).expect("the command is running");
+        child.wait().await.expect("the command exits");
+    }
+
+    /// Adds the path and type of every JSON value.
+    fn add_fields(&mut self, path: &str, value: &Value) {
+        let kind = match value {
+            Value::Object(members) => {
+                members.iter().for_each(|(name, member)| self.add_fields(&format!("{path}.{name}"), member));
+                "object"
+            }
+            Value::Array(items) => {
+                items.iter().for_each(|item| self.add_fields(&format!("{path}[]"), item));
+                "array"
+            }
+            Value::String(_) => "string",
+            Value::Number(_) => "number",
+            Value::Bool(_) => "boolean",
+            Value::Null => "null",
+        };
+        self.0.insert(format!("{path}: {kind}"));
+    }
+
+    /// Adds metric names, types and label names.
+    fn add_metrics(&mut self, exposition: &str) {
+        let mut family = "";
+        for line in exposition.lines() {
+            if let Some(declared) = line.strip_prefix("# TYPE ") {
+                family = declared;
+                self.0.insert(format!("metric {family}"));
+            } else if let Some((_, labels)) = line.split_once('{').filter(|_| !line.starts_with('#')) {
+                let labels = labels.split("\",").filter_map(|label| label.split_once('='));
+                self.0.extend(labels.map(|(label, _)| format!("metric {family} {label}")));
+            }
+        }
+    }
+
+    /// Adds the metric label values that `reference` (docs/metrics.md) documents, because one run produces
+    /// only some of them. The tests in `tests/e2e/metrics` check that document against the real metrics.
+    fn add_label_values(&mut self, reference: &str) {
+        for row in reference.lines().filter_map(|line| line.strip_prefix("| `")) {
+            let [metric, _, labels, ..] = row.split(" | ").collect::<Vec<_>>()[..] else { continue };
+            for (label, values) in labels.split("; ").filter_map(|label| label.split_once(": ")) {
+                let values =
+                    values.split(", ").filter(|value| value.starts_with('`') && value.ends_with('`'));
+                self.0.extend(values.map(|value| format!("label {metric} {label}={value}").replace('`', "")));
+            }
+        }
+    }
+}

@@ -1,0 +1,179 @@
+//! Tests that this build opens the data directories and the backup of the last release without losing data.
+//! The ignored `record` test creates those fixtures with the released binary.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use cluster::invariants::{check_cluster_state, wait_until_caught_up};
+use cluster::{
+    Api, Cluster, ClusterSettings, NODE_IDS, Product, ProviderSimulator, ReservationRequest, wait_until,
+};
+use serde_json::Value;
+
+use crate::recorded_call::{RecordedCall, json_array, json_str, record_get, send_as_admin};
+use crate::sale::{self, WebhookReceiver, index_by_id, poll_events};
+use crate::upgrade::{take_snapshots, wait_for_state_machine_upgrade};
+use crate::{TIMEOUT, cli, fixture};
+
+fn cluster_settings(name: &'static str, receiver: &WebhookReceiver) -> ClusterSettings {
+    ClusterSettings {
+        name,
+        webhook_url: Some(receiver.url.clone()),
+        segment_bytes: 1 << 20,
+        supports_released_binary: true,
+        ..ClusterSettings::with_provider()
+    }
+}
+
+#[tokio::test]
+async fn released_data_directories_open_without_loss() {
+    let receiver = WebhookReceiver::start().await;
+    let mut cluster = Cluster::prepare(cluster_settings("released", &receiver));
+    let _provider = ProviderSimulator::start(&cluster, "").await;
+    fixture::unpack_directory(&cluster.file_path(""), "nodes");
+    start_at_recorded_time(&mut cluster, Duration::ZERO).await;
+    verify_recorded_responses(&cluster, "nodes-responses.jsonl").await;
+
+    let pending = index_by_id(&fixture::read_jsonl::<Value>("undelivered-events.jsonl"));
+    receiver.await_events(&pending).await;
+    let count = |events: &Value| events.as_object().expect("an object").len();
+    assert_eq!(count(&receiver.events()), count(&pending), "the webhook resumes at its stored cursor");
+
+    // The same state must survive being rewritten in the current format.
+    wait_for_state_machine_upgrade(&cluster).await;
+    take_snapshots(&cluster, &[1, 3]).await;
+    cluster.kill(&NODE_IDS);
+    start_at_recorded_time(&mut cluster, Duration::from_secs(3_600)).await;
+    verify_recorded_responses(&cluster, "nodes-responses.jsonl").await;
+    verify_buyer_limits(&cluster).await;
+
+    cluster.kill(&NODE_IDS);
+    start_at_recorded_time(&mut cluster, Duration::from_secs(3 * 86_400)).await;
+    wait_until("the stored holds expire", TIMEOUT, || async {
+        cluster
+            .api
+            .stock(1, &shoe_product_id())
+            .await
+            .is_some_and(|stock| stock["held"] == 0 && stock["sold"] == 4)
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn released_backup_restores_without_loss() {
+    let receiver = WebhookReceiver::start().await;
+    let mut cluster = Cluster::prepare(cluster_settings("restored", &receiver));
+    let _provider = ProviderSimulator::start(&cluster, "").await;
+    fixture::unpack_directory(&cluster.file_path(""), "backup");
+    // Configure no payment provider. With one, `restore` checks that the backed-up cluster has stopped by
+    // connecting to its ports, and this test does not own those ports.
+    cluster.write_other_cluster_config("restored", &NODE_IDS, false);
+    cli::run_cli(&cluster, "restore --from backup --config restored.toml").await;
+    std::fs::rename(cluster.file_path("restored"), cluster.file_path("nodes")).expect("restored data");
+    start_at_recorded_time(&mut cluster, Duration::ZERO).await;
+    verify_recorded_responses(&cluster, "backup-responses.jsonl").await;
+    verify_buyer_limits(&cluster).await;
+}
+
+/// Starts the nodes with their clocks set to `elapsed` after the fixtures were recorded, so that the test
+/// does not depend on the date.
+async fn start_at_recorded_time(cluster: &mut Cluster, elapsed: Duration) {
+    let recorded_at = humantime::parse_rfc3339(fixture::read("recorded-at.txt").trim()).expect("a time");
+    let millis = |time: SystemTime| {
+        i64::try_from(time.duration_since(UNIX_EPOCH).expect("after 1970").as_millis()).expect("in range")
+    };
+    for node in NODE_IDS {
+        cluster.install_clock(node).set_offset_ms(millis(recorded_at + elapsed) - millis(SystemTime::now()));
+    }
+    cluster.start_all().await;
+}
+
+async fn verify_recorded_responses(cluster: &Cluster, responses_file: &str) {
+    check_cluster_state(cluster, &[]).await;
+    let mut differences = Vec::new();
+    for call in fixture::read_jsonl::<RecordedCall>(responses_file) {
+        for node in NODE_IDS {
+            differences.extend(call.replay_and_compare(&cluster.api, node).await);
+        }
+    }
+    assert!(differences.is_empty(), "{differences:#?}");
+}
+
+fn shoe_product_id() -> String {
+    format!("{}.shoe", Product::on_shard(0, "snapshot", 0).id)
+}
+
+/// Checks that the stored reservation of the buyer "holds" and the stored order of the buyer "keeps" still
+/// count against their purchase limits, and that a new buyer can still reserve.
+async fn verify_buyer_limits(cluster: &Cluster) {
+    for (buyer, status, code) in
+        [("holds", 403, "limit_reached"), ("keeps", 403, "limit_reached"), ("new", 201, "")]
+    {
+        let attempt = ReservationRequest::new(&shoe_product_id(), buyer, "another");
+        let response = send_as_admin(&cluster.api, 1, attempt.request()).await;
+        assert_eq!((response.status, response.str_field("code")), (status, code), "{buyer}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "writes fixtures; run `.ci/extended record`"]
+async fn record() {
+    let receiver = WebhookReceiver::start().await;
+    let mut cluster = Cluster::prepare(cluster_settings("released", &receiver));
+    let _provider = ProviderSimulator::start(&cluster, "").await;
+    cluster.start_all().await;
+    let api = cluster.api.clone();
+    let mut cursor = sale::await_subscription(&cluster, &receiver).await;
+
+    let mut writes = sale::run(&api, 1, "snapshot").await;
+    wait_until_caught_up(&cluster).await;
+    let events = index_by_id(&poll_events(&api, 1, &mut cursor).await);
+    receiver.await_events(&events).await;
+    receiver.refuse_deliveries();
+    cli::run_cli(&cluster, "backup --out backup").await;
+    fixture::pack_directory(&cluster.file_path(""), "backup");
+    // A restored cluster keeps the events but rejects the original cluster's pagination cursors for them. So
+    // record only the first page of events, without its cursor.
+    let mut reads = record_all_reads(&api).await;
+    reads.retain(|read| !read.path.starts_with("/v1/events"));
+    let mut events = record_get(&api, 1, "/v1/events?limit=100").await;
+    events.response.as_object_mut().expect("a page").remove("next_cursor");
+    fixture::write_jsonl("backup-responses.jsonl", &[writes.clone(), reads, vec![events]].concat());
+
+    // Node 3 takes no snapshot. A later comparison of state hashes then checks its full log replay against
+    // the snapshots that nodes 1 and 2 load.
+    take_snapshots(&cluster, &[1, 2]).await;
+    writes.extend(sale::run(&api, 1, "tail").await);
+    wait_until_caught_up(&cluster).await;
+    fixture::write_jsonl("undelivered-events.jsonl", &poll_events(&api, 1, &mut cursor).await);
+    fixture::write_jsonl("nodes-responses.jsonl", &[writes, record_all_reads(&api).await].concat());
+    cluster.stop(1).await;
+    cluster.kill(&[2, 3]);
+    fixture::pack_directory(&cluster.file_path(""), "nodes");
+    fixture::write("recorded-at.txt", format!("{}\n", humantime::format_rfc3339_millis(SystemTime::now())));
+}
+
+/// Records the response for every page of each list endpoint, and for each listed item fetched by its id. The
+/// pages are small, so that the recording includes pagination cursors.
+async fn record_all_reads(api: &Api) -> Vec<RecordedCall> {
+    let mut reads = Vec::new();
+    for list in ["products", "reservations", "orders", "events"] {
+        let mut next_path = Some(format!("/v1/{list}?limit=8"));
+        while let Some(path) = next_path {
+            let call = record_get(api, 1, &path).await;
+            let page = &call.response;
+            for item in json_array(&page["data"]) {
+                if list != "events" {
+                    reads.push(record_get(api, 1, &format!("/v1/{list}/{}", json_str(&item["id"]))).await);
+                } else if item["type"] == "refund" {
+                    reads.push(
+                        record_get(api, 1, &format!("/v1/refunds/{}", json_str(&item["data"]["id"]))).await,
+                    );
+                }
+            }
+            next_path = (page["has_more"] == true)
+                .then(|| format!("/v1/{list}?limit=8&after={}", json_str(&page["next_cursor"])));
+            reads.push(call);
+        }
+    }
+    reads
+}

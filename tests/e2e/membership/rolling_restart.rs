@@ -1,0 +1,85 @@
+//! Restarts every node in turn under load. A client that gets a 503 or 504 retries with the same idempotency
+//! key, and must soon get a successful response.
+
+use std::time::{Duration, Instant};
+
+use cluster::{
+    Api, AvailabilityProbe, BackgroundTask, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODE_IDS,
+    Product, ReservationRequest, RetryResult, StopSignal, by_test_run_length,
+};
+
+const STOCK: u64 = 400;
+/// Number of clients whose retries are measured.
+const CLIENT_COUNT: u64 = 12;
+/// Maximum allowed time from a request's first 503 or 504 to its final response.
+const RETRY_LATENCY_MAX: Duration = Duration::from_secs(2);
+/// Time for which clients keep retrying, to distinguish a late response from none.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Makes reservations until `stop` is set, and returns the result of each. Each request goes to this client's
+/// preferred node first and fails over to the others.
+async fn run_client(api: Api, product: String, number: u64, stop: StopSignal) -> Vec<RetryResult> {
+    let mut results = Vec::new();
+    while !stop.is_set() {
+        let buyer = format!("client-{number}-{}", results.len());
+        let attempt = ReservationRequest::new(&product, &buyer, format!("of-{buyer}"));
+        let first_node = NODE_IDS[usize::try_from(number).expect("value is in range") % NODE_IDS.len()];
+        results.push(api.client.send_with_retry(first_node, &attempt.request(), RETRY_TIMEOUT).await);
+        // Paces the load; this does not wait for any condition.
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    results
+}
+
+#[tokio::test]
+async fn retries_succeed_quickly_during_rolling_restart() {
+    let mut cluster = Cluster::start(ClusterSettings::whole_machine()).await;
+    let mut probe = AvailabilityProbe::start(&cluster).await;
+    let load =
+        BuyerLoad::start_with_stock_sampling(&cluster, Product::new("shoe", STOCK), LoadProfile::default())
+            .await;
+    let mut clients = Vec::new();
+    for number in 0..CLIENT_COUNT {
+        let shard = u16::try_from(number % 3).expect("value is in range");
+        let product = Product::on_shard(shard, &format!("client{number}"), 1_000_000);
+        cluster.api.put_product(&product).await;
+        clients.push(BackgroundTask::spawn(|stop| run_client(cluster.api.clone(), product.id, number, stop)));
+    }
+    for node in NODE_IDS.into_iter().cycle().take(by_test_run_length(1, 2) * NODE_IDS.len()) {
+        load.wait_for_reserved_units(20).await;
+        let stopped_at = Instant::now();
+        let (status, _) = tokio::join!(cluster.stop(node), probe.assert_recovers(stopped_at));
+        assert_eq!(status.code(), Some(0), "a graceful shutdown should exit with status 0: {status}");
+        cluster.start_and_wait(&[node]).await;
+    }
+    load.wait_for_reserved_units(20).await;
+    let mut results = Vec::new();
+    for client in clients {
+        results.extend(client.stop().await);
+    }
+    let retried: Vec<&RetryResult> =
+        results.iter().filter(|result| result.first_unavailable_at.is_some()).collect();
+    let retry_latency = |result: &RetryResult| {
+        result
+            .first_unavailable_at
+            .map_or(Duration::ZERO, |unavailable_at| result.finished_at - unavailable_at)
+    };
+    let retry_latency_max = retried.iter().map(|result| retry_latency(result)).max();
+    let latency_max = results.iter().map(|result| result.finished_at - result.started_at).max();
+    eprintln!(
+        "{} requests, {} retried for at most {retry_latency_max:?}; slowest {latency_max:?}",
+        results.len(),
+        retried.len()
+    );
+    assert!(results.iter().any(|result| !result.failures.is_empty()), "no request was affected by a restart");
+    let late: Vec<&&RetryResult> =
+        retried.iter().filter(|result| retry_latency(result) > RETRY_LATENCY_MAX).collect();
+    assert!(late.is_empty(), "late responses: {late:#?}");
+    for result in &results {
+        assert!(
+            result.response.as_ref().is_some_and(|response| response.is_success()),
+            "not granted: {result:?}"
+        );
+    }
+    load.stop_and_check(&cluster).await;
+}

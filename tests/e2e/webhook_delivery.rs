@@ -1,0 +1,237 @@
+//! Tests the delivery of events to a webhook: batching, outages, and the CLI commands `sink status` and
+//! `sink replay`. The CLI calls any destination of events a sink.
+
+use std::collections::BTreeSet;
+use std::future::{IntoFuture, ready};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use axum::extract::{DefaultBodyLimit, State};
+use axum::http::{HeaderMap, StatusCode};
+use axum::routing::post;
+use axum::{Json, Router};
+use cluster::{
+    Cluster, ClusterSettings, NODE_IDS, Product, ReservationRequest, by_test_run_length, confirm_request,
+    wait_until, wait_until_some,
+};
+use engine::EventId;
+use futures_util::StreamExt;
+use serde_json::{Value, json};
+
+const PRODUCT_ID: &str = "ticket";
+/// Time allowed for each wait. It exceeds the longest delay between delivery retries.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
+
+/// A webhook request that the test's receiver accepted.
+#[derive(Clone, Debug)]
+struct Delivery {
+    id: String,
+    missed_events: u64,
+    /// Each event's sequence number, and the id of the object (such as an order) that the event describes.
+    events: Vec<(u64, String)>,
+}
+
+#[derive(Default)]
+struct ReceiverState {
+    is_up: bool,
+    deliveries: Vec<Delivery>,
+}
+
+/// A webhook receiver that returns 503 until the test brings it up.
+#[derive(Clone, Default)]
+struct WebhookReceiver(Arc<Mutex<ReceiverState>>);
+
+impl WebhookReceiver {
+    fn state(&self) -> MutexGuard<'_, ReceiverState> {
+        self.0.lock().expect("lock is not poisoned")
+    }
+
+    /// Waits until every id in `orders` has been delivered. Removes and returns all deliveries received so
+    /// far.
+    async fn wait_for_orders(&self, orders: &BTreeSet<String>) -> Vec<Delivery> {
+        let (mut deliveries, mut pending) = (Vec::new(), orders.clone());
+        let poll = || {
+            for delivery in self.state().deliveries.drain(..) {
+                for (_, object) in &delivery.events {
+                    pending.remove(object);
+                }
+                deliveries.push(delivery);
+            }
+            ready(pending.is_empty())
+        };
+        wait_until("the receiver has every order", WAIT_TIMEOUT, poll).await;
+        deliveries
+    }
+}
+
+async fn receive_webhook(
+    State(receiver): State<WebhookReceiver>,
+    headers: HeaderMap,
+    Json(body): Json<Value>,
+) -> StatusCode {
+    let mut state = receiver.state();
+    if !state.is_up {
+        return StatusCode::SERVICE_UNAVAILABLE;
+    }
+    let summarize = |event: &Value| {
+        let id: EventId = event["id"].as_str().expect("an id").parse().expect("an event id");
+        // The "random" bits of an event id hold the event's sequence number, below two constant top bits. The
+        // shifts clear those two bits.
+        (id.random_bits() << 2 >> 2, event["data"]["id"].as_str().expect("an id").to_owned())
+    };
+    state.deliveries.push(Delivery {
+        id: headers["webhook-id"].to_str().expect("text").to_owned(),
+        missed_events: body["missed"].as_u64().expect("a number"),
+        events: body["data"].as_array().expect("a list").iter().map(summarize).collect(),
+    });
+    StatusCode::NO_CONTENT
+}
+
+/// Starts a cluster with one product and the webhook `shop`. `extra` is appended to the webhook's
+/// configuration section.
+async fn start_with_webhook(settings: ClusterSettings, extra: &str) -> (Cluster, WebhookReceiver) {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let (address, receiver) = (listener.local_addr().expect("an address"), WebhookReceiver::default());
+    let app = Router::new().route("/", post(receive_webhook)).layer(DefaultBodyLimit::disable());
+    drop(tokio::spawn(axum::serve(listener, app.with_state(receiver.clone())).into_future()));
+    let mut cluster = Cluster::prepare(settings);
+    let config = std::fs::read_to_string(cluster.config_path()).expect("file is readable");
+    let webhook = format!(
+        "\n[[webhook]]\nname = \"shop\"\nurl = \"http://{address}/\"\n\
+         secrets = [\"whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw\"]\n{extra}\n"
+    );
+    std::fs::write(cluster.config_path(), config + &webhook).expect("file is written");
+    cluster.start_all().await;
+    cluster.api.put_product(&Product::new(PRODUCT_ID, 1_000_000)).await;
+    (cluster, receiver)
+}
+
+/// Sells one unit to each of `buyers`, and returns the order ids. Each order emits three events. Each event
+/// carries `metadata_key_count` metadata values of 500 bytes.
+async fn sell(
+    cluster: &Cluster,
+    buyers: std::ops::Range<usize>,
+    metadata_key_count: usize,
+) -> BTreeSet<String> {
+    let metadata: &Value = &(0..metadata_key_count).map(|key| (key.to_string(), "x".repeat(500))).collect();
+    let nodes = &cluster.running_nodes();
+    let buy = |number: usize| async move {
+        let (buyer, node) = (format!("buyer-{number}"), nodes[number % nodes.len()]);
+        let reserve = ReservationRequest::new(PRODUCT_ID, &buyer, &buyer).request();
+        let held =
+            cluster.api.call(node, &reserve.body(json!({ "quantity": 1, "metadata": metadata }))).await;
+        assert_eq!(held.status, 201, "{held:?}");
+        let confirmed = cluster.api.call(node, &confirm_request(held.str_field("id"), &buyer)).await;
+        assert!(confirmed.is_success(), "{confirmed:?}");
+        confirmed.body["order_id"].as_str().unwrap_or_else(|| confirmed.str_field("id")).to_owned()
+    };
+    futures_util::stream::iter(buyers).map(buy).buffer_unordered(32).collect().await
+}
+
+/// Polls `sink status` at `node` until the webhook's status satisfies `condition`.
+async fn wait_for_sink_status(cluster: &Cluster, node: u64, condition: impl Fn(&Value) -> bool) -> Value {
+    wait_until_some("the sink has the expected status", WAIT_TIMEOUT, async || {
+        let status = cluster.run_cli(&[node], "sink status --json").await.json()["sinks"][0].take();
+        assert_eq!((&status["name"], &status["type"]), (&json!("shop"), &json!("webhook")));
+        condition(&status).then_some(status)
+    })
+    .await
+}
+
+fn delivered_events(deliveries: &[Delivery]) -> Vec<&(u64, String)> {
+    deliveries.iter().flat_map(|delivery| &delivery.events).collect()
+}
+
+#[tokio::test]
+async fn outage_shows_on_every_node_and_backlog_arrives_in_full_batches() {
+    let (cluster, receiver) =
+        start_with_webhook(ClusterSettings::light_load(), "events = [\"order\"]\nbatch_size = 7").await;
+    let orders = sell(&cluster, 0..30, 0).await;
+    let (leader, shard) = (cluster.leader_of(PRODUCT_ID).await, usize::from(cluster::shard_of(PRODUCT_ID)));
+    for node in NODE_IDS {
+        let is_failing = |status: &Value| status["shards"][shard]["failures"].as_u64() >= Some(2);
+        let status = wait_for_sink_status(&cluster, node, is_failing).await;
+        assert!(status["lag_events"].as_u64() >= Some(60), "{status}");
+        assert!(status["lag_seconds"].as_f64() >= Some(0.9), "{status}");
+        assert_eq!(status["shards"][shard]["leader"], leader);
+        assert!(status["shards"][shard]["error"].as_str().is_some_and(|error| error.contains("503")));
+    }
+    let lag = async || {
+        cluster.api.metric_sum(leader, "flashsale_sink_lag_events", &format!("shard=\"{shard}\"")).await
+    };
+    assert!(lag().await >= Some(60));
+
+    receiver.state().is_up = true;
+    let deliveries = receiver.wait_for_orders(&orders).await;
+    // The first batch may be short, because it was formed while orders were still being placed and retries do
+    // not extend it. The last batch holds the remainder.
+    let sizes: Vec<usize> = deliveries.iter().map(|delivery| delivery.events.len()).collect();
+    assert!(sizes[1..sizes.len() - 1].iter().all(|&size| size == 7), "{sizes:?}");
+    assert_eq!((sizes.iter().sum(), sizes.iter().max()), (30, Some(&7)));
+    let status = wait_for_sink_status(&cluster, 1, |status| status["lag_events"] == 0).await;
+    assert_eq!((&status["lag_seconds"], &status["shards"][shard]["error"]), (&json!(0.0), &Value::Null));
+    assert_eq!(lag().await, Some(0));
+    let log_count = |line| cluster.nodes.iter().map(|node| node.count_in_log(line)).sum::<usize>();
+    assert_eq!(["webhook delivery failed, retrying", "webhook delivery recovered"].map(log_count), [1, 1]);
+}
+
+#[tokio::test]
+async fn replay_repeats_events_with_new_delivery_ids() {
+    let (cluster, receiver) = start_with_webhook(ClusterSettings::light_load(), "batch_size = 1").await;
+    receiver.state().is_up = true;
+    let orders = sell(&cluster, 0..3, 0).await;
+    wait_for_sink_status(&cluster, 1, |status| status["lag_events"] == 0).await;
+    let first = receiver.wait_for_orders(&orders).await;
+    assert_eq!(first[0].events, [(1, PRODUCT_ID.to_owned())], "a new cluster's first event is delivered");
+
+    cluster.run_cli(&[2], "sink replay shop --from oldest").await.assert_success();
+    wait_for_sink_status(&cluster, 2, |status| status["lag_events"] == 0).await;
+    let second = receiver.wait_for_orders(&orders).await;
+    assert_eq!(delivered_events(&second), delivered_events(&first));
+    let ids: BTreeSet<&String> = first.iter().chain(&second).map(|delivery| &delivery.id).collect();
+    assert_eq!(ids.len(), first.len() + second.len());
+    assert_ne!(cluster.run_cli(&[2], "sink replay other --from oldest").await.status, 0);
+}
+
+#[tokio::test]
+async fn every_order_of_a_large_sale_arrives_after_an_outage_and_a_failover() {
+    // Both the short and the full run emit over 32 MiB of events. That is more than version 1 of the state
+    // machine kept in memory for a shard, so the test shows that this limit no longer applies.
+    let (order_count, metadata_key_count) = by_test_run_length((800, 30), (200_000, 0));
+    let (mut cluster, receiver) =
+        start_with_webhook(ClusterSettings::default(), "events = [\"order\"]").await;
+    let mut orders = sell(&cluster, 0..order_count / 2, metadata_key_count).await;
+    let leader = cluster.leader_of(PRODUCT_ID).await;
+    cluster.kill(&[leader]);
+    orders.extend(sell(&cluster, order_count / 2..order_count, metadata_key_count).await);
+    assert_eq!(orders.len(), order_count);
+
+    receiver.state().is_up = true;
+    let deliveries = receiver.wait_for_orders(&orders).await;
+    assert!(deliveries.iter().all(|delivery| delivery.missed_events == 0));
+    let mut seen = BTreeSet::new();
+    let first_arrivals =
+        delivered_events(&deliveries).into_iter().filter(|(sequence, _)| seen.insert(*sequence));
+    assert!(first_arrivals.is_sorted(), "orders arrive in order");
+}
+
+#[tokio::test]
+async fn events_dropped_at_the_size_limit_are_reported_and_counted_once() {
+    let (cluster, receiver) =
+        start_with_webhook(ClusterSettings::light_load(), "[events]\nretention_bytes = 1048576").await;
+    sell(&cluster, 0..60, 30).await;
+    let last = sell(&cluster, 60..61, 0).await;
+    wait_for_sink_status(&cluster, 1, |status| status["missed_events"].as_u64() > Some(0)).await;
+
+    receiver.state().is_up = true;
+    let status = wait_for_sink_status(&cluster, 1, |status| status["lag_events"] == 0).await;
+    let deliveries = receiver.wait_for_orders(&last).await;
+    let missed: u64 = deliveries.iter().map(|delivery| delivery.missed_events).sum();
+    let cursor = &status["shards"][usize::from(cluster::shard_of(PRODUCT_ID))]["cursor"];
+    assert_eq!(
+        *cursor,
+        missed + delivered_events(&deliveries).len() as u64,
+        "each event is delivered or missed"
+    );
+    assert_eq!(status["missed_events"], missed);
+}

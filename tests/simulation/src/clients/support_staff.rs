@@ -1,0 +1,73 @@
+//! Simulates a merchant's support staff. They refund orders, accept returned units, and ask for an order's
+//! payment to be read again from the payment provider.
+
+use engine::command::{Refund, ReturnUnits};
+use engine::{Command, OrderId, RefundId, ReturnId};
+use node::shard::request::ShardOp;
+
+use super::catalog::unit_price;
+use super::client::SimClient;
+use super::operator::operator_idempotency_scope;
+
+/// Changes random recent orders until the simulation stops its clients.
+pub(super) async fn run(client: SimClient) {
+    let mut round = 0;
+    while client.may_start_work() {
+        client.sleep_random_ms(100, 1_200).await;
+        let Some((order, _)) = client.choose_recent(&client.env.known_orders.borrow()) else { continue };
+        round += 1;
+        change_order(&client, order, round).await;
+    }
+}
+
+/// Sends up to three commands for `order`, each with some probability: return units, refund, and read the
+/// payment again from the provider. The return and the refund use `round` as their idempotency key.
+pub(super) async fn change_order(client: &SimClient, order: OrderId, round: u64) {
+    if client.rng.percent_chance(35) {
+        return_units(client, order, round).await;
+    }
+    if client.rng.percent_chance(70) {
+        refund(client, order, round).await;
+    }
+    if client.rng.percent_chance(10) {
+        client.submit(order.shard(), Command::SyncOrder(order), None).await;
+    }
+}
+
+/// Refunds either a random amount or all that has not been refunded yet.
+async fn refund(client: &SimClient, order: OrderId, round: u64) {
+    let amount = client.rng.percent_chance(50).then(|| client.rng.in_range(1..=unit_price().amount));
+    let restock = client.rng.percent_chance(if amount.is_some() { 10 } else { 70 });
+    submit(client, order, "refunds", round, || {
+        let id = RefundId::new(order.shard(), client.unix_millis(), client.rng.next_u64());
+        Command::Refund(Refund { id, order, amount, restock })
+    })
+    .await;
+}
+
+async fn return_units(client: &SimClient, order: OrderId, round: u64) {
+    let quantity = *client.rng.choose(&[1, 1, 2]);
+    submit(client, order, "returns", round, || {
+        let id = ReturnId::new(order.shard(), client.unix_millis(), client.rng.next_u64());
+        Command::ReturnUnits(ReturnUnits { id, order, quantity })
+    })
+    .await;
+}
+
+/// Sends a command with an idempotency key. Sometimes sends it again after a delay, during which the order
+/// may change.
+async fn submit(
+    client: &SimClient,
+    order: OrderId,
+    path: &str,
+    round: u64,
+    make_command: impl Fn() -> Command,
+) {
+    let scope = operator_idempotency_scope(format!("POST /v1/orders/{order}/{path}"), round.to_string());
+    let make_op = || ShardOp::Command(make_command(), Some(scope.clone()));
+    client.send_with_retry(order.shard(), make_op).await;
+    if client.rng.percent_chance(25) {
+        client.sleep_random_ms(0, 800).await;
+        client.send_with_retry(order.shard(), make_op).await;
+    }
+}
