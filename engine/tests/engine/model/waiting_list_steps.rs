@@ -80,7 +80,7 @@ impl WaitingListAction {
         let buyer_or_erased = |buyer: &Option<u8>| buyer.map_or_else(BuyerId::erased, fixtures::buyer_id);
         let command = match self.1.clone() {
             ActionKind::SetMode(spec, force) => {
-                WaitingListCommand::SetMode { mode: spec.to_mode(&group, model), group, force }
+                WaitingListCommand::SetMode { mode: spec.into_mode(&group, model), group, force }
             }
             ActionKind::ChangeQueue(patch) => WaitingListCommand::ChangeQueue(group, patch),
             ActionKind::Admit(buyers, expires) => WaitingListCommand::Admit {
@@ -136,7 +136,7 @@ impl WaitingListAction {
 }
 
 impl ModeSpec {
-    fn to_mode(self, group: &GroupId, model: &ModelShard) -> SaleMode {
+    fn into_mode(self, group: &GroupId, model: &ModelShard) -> SaleMode {
         let time = |millis| from_now(millis, model);
         match self {
             ModeSpec::Open => SaleMode::Open,

@@ -4,7 +4,6 @@ mod config;
 mod fault_script;
 mod link;
 mod plan;
-#[expect(clippy::module_inception, reason = "the module is named after its main type")]
 mod provider;
 mod transport;
 
