@@ -73,7 +73,8 @@ fn main() {
     // Whole seconds, so that every round has the same number of polls.
     let seconds = http.run.round_duration().as_secs().max(1);
     let mut clients = HttpClients::connect(&cluster.addresses, http.connections);
-    // Reserve the product that the cluster starts with until it is sold out and every request is refused.
+    // The cluster starts with one product of its own. Sell that product out, so that later requests for it
+    // are refused.
     while clients.run_closed_loop(Duration::from_secs(1), STATUS_REFUSED).unexpected_count > 0 {}
     let console = ConsoleSession::sign_in(&cluster);
 

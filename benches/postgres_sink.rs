@@ -37,8 +37,8 @@ const INSERT_ORDER: &str = "INSERT INTO flashsale.orders (id, reservation_id, pr
         cluster, shard)
     VALUES ($1::text::uuid, $2::text::uuid, $3, $4, $5::text::jsonb, $6, $7, 'confirmed', 'external', 2, 0, 2000, 0,
         'eur', now(), 'main', 0)";
-/// Number of unpaid reservations that exist at once. With this many, the sink never writes a reservation and
-/// its payment in the same batch.
+/// Number of reservations that are made before any of them is paid. It is large enough that the sink never
+/// writes a reservation and its payment in the same batch.
 const OPEN_HOLD_COUNT: usize = 5_000;
 
 #[tokio::main]

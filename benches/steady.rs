@@ -28,8 +28,8 @@ fn main() {
     let options = HttpOptions::parse();
     let cluster = RunningServer::start_cluster(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")), &[]);
     cluster.create_products(&[IN_STOCK_PRODUCT.to_owned()]);
-    // Warm-up: sell out the product that most requests ask for, so that the measured requests for it are
-    // refused.
+    // Most requests ask for a second product, which has little stock. This warm-up sells it out, so that the
+    // measured requests for it are refused.
     HttpClients::connect(&cluster.addresses, options.connections)
         .run_closed_loop(options.run.round_duration(), STATUS_REFUSED);
     let rounds: Vec<RoundMetrics> =

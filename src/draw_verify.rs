@@ -1,8 +1,8 @@
 //! `flashsale draw verify`: checks offline that a lottery draw chose its winners fairly.
 //!
-//! The server first publishes a commitment, which is a hash of the draw's entries and stock. A public
-//! randomness beacon, such as drand, signs numbered rounds on a fixed schedule. Its signature of a later
-//! round determines the winners. The proof is a JSON document from which the draw can be repeated.
+//! The server first publishes a commitment, which is a hash of the draw's entries and stock. The winners are
+//! then derived from a later signature by a public randomness beacon, such as drand, which signs numbered
+//! rounds on a fixed schedule. The proof is a JSON document from which the draw can be repeated.
 
 use std::fmt;
 use std::fs::File;
@@ -20,7 +20,7 @@ use crate::output;
 /// Maximum size of a proof file. It is about twice the size of a worst-case proof, in which 2 million entries
 /// all win and all have product ids of the maximum length.
 const PROOF_BYTES_MAX: u64 = 1 << 30;
-/// Maximum size of the file given with `--chain`, which describes a beacon.
+/// Maximum size of the `--chain` file, which holds a beacon's public key and schedule (its drand "chain").
 const CHAIN_BYTES_MAX: u64 = 1 << 16;
 
 /// Checks the proof of a draw, without contacting a server.
@@ -29,7 +29,8 @@ const CHAIN_BYTES_MAX: u64 = 1 << 16;
 /// and the winners. A proof cannot show when its commitment was made. To check that too, save the commitment
 /// before the beacon's round is due and pass it with --commitment.
 ///
-/// Exits with status 1 if the proof is invalid or late, or if the draw has not happened yet.
+/// Exits with status 1 if the proof is invalid, if it shows that the commitment was made too late, or if the
+/// draw has not happened yet.
 #[derive(Debug, clap::Args)]
 pub(crate) struct VerifyArgs {
     /// The response of `GET /v1/groups/{group}/draw/proof`, or `-` for stdin.

@@ -71,8 +71,8 @@ where
     tracing_subscriber::registry().with(log_layer).with(span_layer.with_filter(only_spans)).into()
 }
 
-/// A tracer that looks up the global tracer provider anew for each span. The provider is not yet installed
-/// when the subscriber is built.
+/// A tracer that looks up the global tracer provider anew for each span, because the provider is not yet
+/// installed when the subscriber is built.
 struct GlobalTracer;
 
 impl Tracer for GlobalTracer {

@@ -1,6 +1,6 @@
 //! The `flashsale` binary: server, local cluster, demo, load generator and admin CLI.
 //!
-//! This package is the composition root, the only place that depends on all the other crates.
+//! This is the only package that depends on all the other crates and connects them.
 
 mod backup;
 mod certs;
@@ -25,7 +25,7 @@ mod up;
 
 use std::process::ExitCode;
 
-/// Chosen for performance: the system allocator pauses after large bursts of allocations.
+/// Replaces the system allocator, which stalls the process after large bursts of allocations.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -14,6 +14,7 @@ pub(crate) fn now() -> Timestamp {
     Timestamp::UNIX_EPOCH + telemetry::wall_clock::now()
 }
 
+/// Parses whether the stock figures in an imported file include sold units (`total`) or not (`on-hand`).
 pub(crate) fn parse_stock_meaning(text: &str) -> Result<StockMeaning, &'static str> {
     match text {
         "total" => Ok(StockMeaning::Total),

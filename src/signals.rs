@@ -43,7 +43,8 @@ pub(crate) fn shutdown_signal() -> Result<impl Future<Output = ()>, Error> {
 ///
 /// Must not be called from within a tokio runtime.
 pub(crate) fn ignore_sigxfsz() -> Result<(), Error> {
-    // tokio replaces the default signal action for the rest of the process, even after the stream is dropped.
+    // Register a listener and drop it at once. tokio never restores a signal's default action, so the signal
+    // stays ignored.
     let runtime = Builder::new_current_thread().enable_io().build()?;
     let _context = runtime.enter();
     Ok(signal(SignalKind::from_raw(Signal::XFSZ.as_raw())).map(drop)?)

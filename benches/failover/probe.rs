@@ -13,8 +13,8 @@ pub(crate) struct OutageProbe {
 }
 
 impl OutageProbe {
-    /// Starts sending requests to `nodes` and waits for the first definite response. A response is definite
-    /// if it grants or refuses the request, unlike a 503 (not executed) or a 504 (outcome unknown).
+    /// Starts sending requests to `nodes`, and waits for the first final response. A final response grants or
+    /// refuses the request, unlike a 503 (not executed) or a 504 (outcome unknown).
     pub(crate) async fn start(api: Api, nodes: [u64; 2], product: &str) -> OutageProbe {
         let (stop_tx, stop_rx) = oneshot::channel();
         let (ready_tx, ready_rx) = oneshot::channel();
@@ -23,7 +23,7 @@ impl OutageProbe {
         OutageProbe { stop_tx, task }
     }
 
-    /// Stops after one more complete request and returns the longest gap between two definite responses.
+    /// Stops after one more complete request and returns the longest gap between two final responses.
     pub(crate) async fn stop(self) -> Duration {
         self.stop_tx.send(()).expect("probe task exited early");
         self.task.await.expect("probe task panicked")

@@ -178,8 +178,9 @@ impl BotScenario {
         )
     }
 
-    /// Runs the sale as a lottery draw. Its closing time cannot be changed later, so it is estimated from
-    /// `arrival_time`, the time that all buyers took to join the queue in the previous sale.
+    /// Runs the sale as a lottery draw. The draw must stay open until all buyers have entered, but its
+    /// closing time cannot be changed later. `arrival_time` estimates how long they need: it is the time that
+    /// they took to join the queue in the previous sale.
     async fn run_draw_sale(&self, arrival_time: Duration) -> Value {
         let group = &self.fixture.add_product("draw", self.units, json!({ "payment": "none" })).await;
         let closes_at = SystemTime::now() + arrival_time.mul_f64(1.5) + OPENING_DELAY;

@@ -1,5 +1,5 @@
-//! A minimal HTTP client for simulated buyers. It runs on the same machine as the servers that it measures,
-//! so it does as little as possible.
+//! A minimal HTTP client for simulated buyers. It does as little as possible, because it shares the machine's
+//! CPUs with the servers that it measures.
 
 use std::cell::Cell;
 use std::net::SocketAddr;

@@ -1,6 +1,6 @@
-//! Measures the costs of a waiting-room queue. Compares the CPU time of joining with that of a hold (a
-//! granted reservation), and the CPU time of a status poll with that of a sold-out refusal. Also measures the
-//! memory per waiting buyer.
+//! Measures the costs of a waiting-room queue. Compares the CPU time of joining the queue with the CPU time
+//! of a hold (a granted reservation). Compares a status poll with a sold-out refusal in the same way. Also
+//! measures the memory per waiting buyer.
 //!
 //! The queue is filled first. Each round then sends the same number of requests of each kind, so that a
 //! change in the machine's speed affects all kinds alike. CPU time is the sum over the three nodes.
@@ -36,7 +36,8 @@ struct CpuMicrosPerRequest {
 pub(crate) async fn run(buyer_count: u64, round_count: u64) -> Value {
     let fixture = ClusterFixture::start().await;
     let group = fixture.add_product("queue", 1_000, json!({})).await;
-    // The admitted buyers never reserve, so all others keep waiting, and each poll estimates a waiting time.
+    // The queue admits 100 buyers, who never reserve. All later buyers therefore keep waiting, and each of
+    // their polls makes the server estimate a waiting time.
     fixture.set_queue(&group, 100, 3_600, SystemTime::now()).await;
     let hold = RequestTemplate::reserve(&fixture.add_product("plenty", 100_000_000, json!({})).await);
     let refusal = RequestTemplate::reserve(&fixture.add_product("gone", 0, json!({})).await);

@@ -71,7 +71,7 @@ impl ClusterFixture {
             .await
     }
 
-    /// Configures a product group's queue. If the queue has not opened yet, buyers keep their places.
+    /// Configures a product group's queue. Buyers who already wait for the queue to open keep their places.
     pub(crate) async fn set_queue(
         &self,
         group: &str,

@@ -19,7 +19,7 @@ const FILL_CONNECTIONS: usize = 512;
 const HOLD_CONNECTIONS: usize = 128;
 /// Length of the baseline measurement, during which no large step runs.
 const BASELINE_DURATION: Duration = Duration::from_secs(5);
-/// Time for the nodes to finish a snapshot that filling the queue or the draw may have started.
+/// Filling the queue or the draw may start a Raft snapshot. The nodes get this long to finish it.
 const SETTLE_TIME: Duration = Duration::from_secs(3);
 /// Time from the start of a measurement to the start of its step.
 const LEAD_TIME: Duration = Duration::from_millis(100);
@@ -67,7 +67,8 @@ pub(crate) async fn run(buyer_count: u64, holds_per_second: u32) -> Value {
         .wait_for_sale_state(queue, "the queue admits", |access| access["queue"]["state"] == "admitting");
     steps.push(probe.measure("shuffle", opens_at, shuffled).await);
 
-    // A draw's closing time cannot be moved, so it is estimated from the time that the queue took to fill.
+    // A draw's closing time cannot be changed later, and all buyers must enter before it. Estimate how long
+    // they need from the time that the queue took to fill.
     let draw = &fixture.add_product("draw", units, json!({})).await;
     let closes_at = SystemTime::now() + fill_time.mul_f64(1.4) + SETTLE_TIME;
     let round_due_at = fixture.start_draw(draw, closes_at, DRAW_DELAY_SECONDS).await;

@@ -16,8 +16,8 @@ const TIMEOUT: Duration = Duration::from_secs(900);
 const RETRY_INTERVAL: Duration = Duration::from_millis(1);
 /// Interval between polls during archiving. It is long, so that polling does not slow the archiving.
 const ARCHIVE_POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// Each request lists the orders of the buyer whose number is this much higher than the last. It is a large
-/// prime, so that consecutive requests read different pages of storage.
+/// The step between the buyer numbers of consecutive order list requests. It is a large prime, so that those
+/// requests read different pages of storage.
 const BUYER_STRIDE: u64 = 1_000_003;
 
 pub(crate) struct NodeFixture {
@@ -98,8 +98,8 @@ impl NodeFixture {
         .await;
     }
 
-    /// Waits until every shard has taken a new snapshot. The older snapshots still contain the archived
-    /// orders.
+    /// Waits until every shard has taken a new snapshot. Call it after archiving, because the older snapshots
+    /// still contain the archived orders.
     pub(crate) async fn wait_for_snapshots(&self) {
         wait_until("the snapshots cover the whole log", TIMEOUT, async || {
             let_time_pass(ARCHIVE_POLL_INTERVAL).await;

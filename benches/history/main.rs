@@ -29,8 +29,8 @@ const RESTART_RATIO_MAX: Option<f64> = Some(1.5);
 const LIST_RATIO_MAX: Option<f64> = Some(2.0);
 /// How many times the benchmark lists orders after each start of a node, each time for a different buyer.
 const LIST_REQUESTS_PER_START: u64 = 200;
-/// The maximum number of rounds before archiving. These rounds are slow, because each start of a node loads
-/// all of its live (not yet archived) orders.
+/// The maximum number of measurement rounds before archiving. These rounds are slow, because each one starts
+/// a node, which loads all of its live (not yet archived) orders.
 const LIVE_ROUNDS_MAX: usize = 3;
 /// Time for the allocator to return freed memory to the system.
 const IDLE_TIME: Duration = Duration::from_secs(5);
@@ -121,7 +121,7 @@ async fn measure_archiving(fixture: &mut NodeFixture, results: &mut NodeMeasurem
     let ready_at = Instant::now();
     fixture.wait_until_archived().await;
     results.record("archiving: until all orders are in files, ms", None, millis(ready_at.elapsed()));
-    // This request is retried until the node has indexed every archive file, so it waits for the indexing.
+    // Wait until the node has indexed every archive file: listing orders is retried until then.
     fixture.time_next_order_list().await;
     results.record("archiving: until they are indexed, ms", None, millis(ready_at.elapsed()));
     fixture.wait_for_snapshots().await;

@@ -25,8 +25,8 @@ pub(crate) fn buyer_id(number: u64) -> String {
     format!("buyer-{number:012}")
 }
 
-/// Creates the data directory of a single-node cluster, with one archived product per shard and `order_count` paid
-/// orders in total. The orders' reservations and idempotency keys have already expired.
+/// Creates the data directory of a single-node cluster, with one archived product per shard and `order_count`
+/// paid orders in total. The orders' reservations and idempotency keys have already expired.
 pub(crate) fn write_data_dir(path: &Path, owner: &DataDirOwner, peer_address: &str, order_count: u64) {
     let disk: Arc<dyn Disk> = Arc::new(RealDisk);
     let data_dir = DataDir::open(&disk, path, owner).expect("the data directory is created");
@@ -123,8 +123,8 @@ fn purchase_proposals(
     [Proposal { key_fingerprint, ..Proposal::new(reserve) }, Proposal::new(confirm)]
 }
 
-/// Spreads consecutive numbers over 128 bits, to imitate random ids. Consecutive ids would make it
-/// unrealistically cheap to index the orders when they are archived.
+/// Spreads consecutive numbers over 128 bits, to imitate random ids. The server indexes orders by id when it
+/// archives them, and consecutive ids would make that work unrealistically cheap.
 fn pseudo_random_bits(number: u64) -> u128 {
     (u128::from(number) + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835)
 }

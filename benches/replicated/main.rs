@@ -1,10 +1,10 @@
 //! Measures the cost of a replicated hold (a granted reservation) without HTTP.
 //!
-//! A client uses the peer (node-to-node) protocol to send holds to a shard leader of a three-node cluster,
-//! for several chunk sizes (holds per call) and numbers of concurrent callers. Each hold has a new buyer and
-//! idempotency key, and is durable on a quorum before the response. The nodes and the client share this
-//! machine, and the client's CPU time is included. Holds that exceed the leader's queue limit are rejected
-//! but still cost CPU time.
+//! A client sends reservation requests to a shard leader of a three-node cluster, over the peer
+//! (node-to-node) protocol. The benchmark varies the chunk size (requests per call) and the number of
+//! concurrent callers. Each hold has a new buyer and idempotency key, and is durable on a quorum before the
+//! response. The nodes and the client share this machine, and the client's CPU time is included. Requests
+//! that exceed the leader's queue limit are rejected but still cost CPU time.
 //!
 //! Run with `cargo bench --bench replicated`. After `--`, `--quick` runs a smoke test, `--json` prints one
 //! JSON object, `--callers` and `--chunks` select the sizes, `--against PATH` adds another build, and
@@ -44,7 +44,7 @@ struct Options {
 
 /// Duration of the unmeasured load on a new cluster.
 const WARM_UP: Duration = Duration::from_millis(500);
-/// Metrics for the log's bytes written, syncs and entries.
+/// The metrics that count the Raft log's written bytes, disk syncs and entries, in that order.
 const LOG_COUNTERS: [&str; 3] = [
     "flashsale_log_written_bytes_total",
     "flashsale_log_sync_duration_seconds_count",

@@ -60,7 +60,7 @@ impl Dimension {
         let duration = options.round_duration();
         if self == Dimension::Connections {
             let mut clients = HttpClients::connect(&cluster.addresses, size);
-            // The clients reserve the sample product that `flashsale up` creates. Sell it out first, so that
+            // The cluster starts with one demo product, which the clients reserve. Sell it out first, so that
             // every measured request is refused.
             clients.run_closed_loop(duration, STATUS_REFUSED);
             return measure_rounds(&cluster, options, || clients.run_closed_loop(duration, STATUS_REFUSED));

@@ -1,11 +1,11 @@
-//! Measures how performance scales with the number of live holds (unpaid reservations), products, shards and
-//! connections, one at a time.
+//! Measures how performance scales along four dimensions: the number of live holds (unpaid reservations),
+//! products, shards and connections. Each run varies one dimension.
 //!
 //! Sixteen concurrent clients send reservation requests to the shard leaders, 100 per call, and cancel the
 //! holds immediately. They use the node-to-node protocol instead of HTTP. Throughput and CPU time cover a
-//! hold and its cancellation together, and cancelled reservations stay in the state as usual. The number of
-//! connections is instead measured with HTTP clients that request a sold-out product. Each size gets a new
-//! three-node cluster, which shares this machine with the clients.
+//! hold and its cancellation together. Shards keep the cancelled reservations, as in production. The
+//! connections dimension is different: its clients use HTTP and request a sold-out product. Each size of a
+//! dimension gets a new three-node cluster, which shares this machine with the clients.
 //!
 //! Run with `cargo bench --bench scale`. After `--`, `--quick` runs a smoke test with the smallest sizes,
 //! `--json` prints one JSON object and `--only holds` selects one dimension.

@@ -26,7 +26,7 @@ use tokio::task::{JoinSet, LocalSet};
 const NODE_ID: u64 = 1_000;
 /// The cluster name that `flashsale up` uses.
 const CLUSTER_NAME: &str = "local";
-/// Fixed timestamp for generated ids, which differ only in their sequence number.
+/// Fixed timestamp for the generated reservation and order ids, so that only their sequence numbers vary.
 const ID_TIMESTAMP_MS: u64 = 1_767_225_600_000;
 /// Timeout of a call, including the wait for capacity on the connection.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -84,8 +84,8 @@ impl PeerClient {
         PeerClient { callers: callers.collect(), runtime }
     }
 
-    /// Sends chunks of holds for `duration` from `task_count` concurrent tasks, distributed over the shards.
-    /// The result counts granted holds as the expected outcome, and records one latency per chunk.
+    /// Sends chunks of hold requests for `duration` from `task_count` concurrent tasks, distributed over the
+    /// shards. The result counts each granted hold as a success, and records one latency per chunk.
     pub(crate) fn run_closed_loop(
         &self,
         task_count: usize,

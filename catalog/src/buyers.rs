@@ -11,8 +11,8 @@ use crate::{FILE_BYTES_MAX, layout, record, text};
 /// Headers that identify the column of buyer ids, even in a file with several columns. Headers are compared
 /// in lowercase, without spaces or punctuation.
 const BUYER_ID_HEADERS: [&str; 4] = ["buyerid", "buyerids", "buyer", "buyers"];
-/// Headers that identify the buyer ids only if the file has a single column. A file with several columns
-/// could have two of these headers, such as `id` and `email`.
+/// Headers that identify the buyer ids only if the file has a single column. With several columns they would
+/// be ambiguous: a file could have both `id` and `email`.
 const SINGLE_COLUMN_HEADERS: [&str; 12] = [
     "id",
     "ids",
@@ -191,7 +191,7 @@ fn detect_layout(text: &str, column: Option<&str>) -> (u8, Option<Header>) {
         let header = first_rows().find_map(|row| Header::find(row, column));
         let header_width = header.as_ref().map_or(0, |header| header.row.cells.len());
         let width = first_rows().map(|row| row.cells.len()).max();
-        // Ids such as `auth0|123` contain a pipe, so only a header can show that the pipe is the separator.
+        // Ids such as `auth0|123` contain a pipe, so accept the pipe as separator only if it splits a header.
         (separator != b'|' || header_width > 1).then_some(((header_width, width), (separator, header)))
     });
     candidates.max_by_key(|(rank, _)| *rank).map_or((b',', None), |(_, layout)| layout)

@@ -5,7 +5,7 @@ use html5gum::{DefaultEmitter, Token, Tokenizer};
 /// Drops markup, scripts and styles, and decodes entities. Each block element starts a new line.
 pub(crate) fn to_text(html: &str) -> String {
     let mut emitter = DefaultEmitter::default();
-    // Otherwise a `<` inside a script would start a tag.
+    // Read the content of `<script>` and `<style>` as raw text. Otherwise a `<` in it would start a tag.
     emitter.naively_switch_states(true);
     let mut text = String::new();
     let mut is_hidden = false;

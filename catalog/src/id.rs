@@ -11,9 +11,8 @@ const GROUP_LEN_MAX: usize = 44;
 
 /// Returns `article` for a product without variants, otherwise `article.variant`.
 pub(crate) fn derive_product_id(article: &str, variant: &[&str]) -> String {
-    // The article becomes the product group, the first segment of the id. If a segment needs a hash suffix,
-    // the group gets a longer one, because it must be unique in the whole catalog. A variant must be unique
-    // only within its group.
+    // The first segment of the id encodes the article, and names the product group. A group must be unique in
+    // the whole catalog, but a variant only within its group. The group's hash suffix is therefore longer.
     let group = encode_segment(&[article], GROUP_LEN_MAX, 6);
     if variant.is_empty() {
         return group;

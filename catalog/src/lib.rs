@@ -3,7 +3,7 @@
 //! [`Catalog::parse`] reads the product rows of a file. [`Catalog::plan`] validates them against a cluster's
 //! products and returns the API requests to send. Neither step does I/O or reads a clock.
 //!
-//! Each variant of an article, such as one size of a shoe, is imported as a separate product.
+//! If an item has variants, such as the sizes of a shoe, each variant is imported as a separate product.
 //!
 //! [`buyers`] reads lists of buyer ids with the same text and CSV decoding as catalogs.
 
@@ -102,7 +102,7 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    /// Parses CSV, XLSX or JSON Lines. Invalid rows do not fail the parse; the plan's report lists them.
+    /// Parses CSV, XLSX or JSON Lines. Invalid rows do not fail the parse; [`Catalog::plan`] reports them.
     pub fn parse(bytes: &[u8], mut options: ParseOptions, now: Timestamp) -> Result<Catalog, Error> {
         options.currency = options
             .currency

@@ -84,7 +84,7 @@ pub(crate) fn split_number_and_symbols(price: &str) -> (&str, [&str; 2]) {
         rest = rest.strip_prefix('.').unwrap_or(rest);
     }
     let (number, after) = rest.split_at(rest.rfind(|c: char| c.is_ascii_digit()).map_or(0, |last| last + 1));
-    // The dash in `19,-` stands for zero cents.
+    // Drop the dash in a price such as `19,-`. It stands for zero cents and is not a currency symbol.
     let after = [",-", ".-", ",–", ".–"].iter().find_map(|dash| after.strip_prefix(dash)).unwrap_or(after);
     (number.trim(), [before.trim(), after.trim()])
 }

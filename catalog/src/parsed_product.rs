@@ -29,8 +29,8 @@ pub(crate) struct ParsedProduct {
     pub(crate) price_text: Option<PriceText>,
     pub(crate) currency: Option<String>,
     pub(crate) stock: Option<u64>,
-    /// The number of units that had been sold when `stock` was counted. If the product's current number
-    /// differs, `stock` is outdated.
+    /// The number of units that had been sold when `stock` was counted. If the cluster now reports a
+    /// different number of sold units, `stock` is outdated.
     pub(crate) expected_sold: Option<u64>,
     pub(crate) paused: Option<bool>,
     pub(crate) metadata: BTreeMap<String, String>,
@@ -120,8 +120,8 @@ impl ParsedProduct {
                         Err(error)
                     }
                 });
-                // This limit is for products that the shop collects payment for itself (`external`). The
-                // `plan` module applies a lower limit to all other products.
+                // This is the highest limit. It applies if the shop collects the payment itself (payment mode
+                // `external`). The `plan` module applies a lower limit to all other products.
                 check_range(seconds?, 1..=limits::EXTERNAL_HOLD_DURATION_MAX.0 / 1_000)
             })
         };
@@ -217,7 +217,7 @@ pub(crate) fn parse_payment_mode(text: &str) -> Result<String, String> {
 }
 
 pub(crate) fn parse_bool(text: &str) -> Result<bool, String> {
-    // Spreadsheets translate TRUE and FALSE when they save CSV.
+    // Accept German, French and Spanish too, because spreadsheets localize TRUE and FALSE in CSV files.
     match text.to_lowercase().trim_end_matches(".0") {
         "true" | "yes" | "y" | "1" | "wahr" | "vrai" | "verdadero" => Ok(true),
         "false" | "no" | "n" | "0" | "falsch" | "faux" | "falso" => Ok(false),

@@ -376,8 +376,8 @@ impl<'a> Planner<'a> {
         };
         let is_outdated = expected_sold.is_some_and(|sold| sold != stock.sold);
         if total == stock.total {
-            // Sales since the file was written cause only a warning here, so that an interrupted import can
-            // be run again during a sale.
+            // The stock already matches, so units sold since the file was written cause only a warning. This
+            // lets an interrupted import be run again during a sale.
             if is_outdated {
                 parsed.warnings.push("expected_sold is outdated, but the stock needs no change");
             }

@@ -38,8 +38,8 @@ pub(crate) fn read_products(
     link_articles(&mut records);
     check_inherited_size(&records, options.limits)?;
 
-    // Count the SKUs of invalid rows too, so that fixing such a row later cannot change which product a SKU
-    // refers to.
+    // Include invalid rows when looking for repeated SKUs. Otherwise a valid row could take an invalid row's
+    // SKU, and a later import of the corrected file could give that SKU to a different product.
     let mut rows_by_sku: HashMap<&str, Vec<usize>> = HashMap::new();
     for record in records.iter().filter(|record| !is_woocommerce_parent(record)) {
         if let Some(sku) = record.text("sku") {

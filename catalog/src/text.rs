@@ -17,7 +17,8 @@ pub fn read(path: &Path) -> io::Result<String> {
     }
 }
 
-/// Normalizes to NFC, so that `ö` is the same SKU whether it was saved as one code point or two.
+/// Normalizes to Unicode NFC. A SKU that contains `ö` then compares equal whether the `ö` was saved as one
+/// code point or two.
 pub fn to_nfc(text: &str) -> Cow<'_, str> {
     icu_normalizer::ComposingNormalizerBorrowed::new_nfc().normalize(text)
 }

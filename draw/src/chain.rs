@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use crate::encoding::{FormatError, Hex, from_json, parse_hex};
 use crate::{Signature, sha256};
 
-/// Public HTTP relays of quicknet, the default chain. They need not be trusted, because every signature is
-/// verified.
+/// Public HTTP relays of quicknet, the default chain. The relays need not be trusted, because every signature
+/// is verified.
 pub const DEFAULT_RELAYS: [&str; 4] = [
     "https://api.drand.sh",
     "https://api2.drand.sh",
@@ -60,7 +60,7 @@ pub enum BeaconError {
 }
 
 impl BeaconChain {
-    /// The League of Entropy's public chain with a round every 3 seconds.
+    /// Returns drand's public quicknet chain, which has a round every 3 seconds.
     pub fn quicknet() -> BeaconChain {
         BeaconChain {
             hash: parse_hex(QUICKNET_HASH).expect("a valid constant"),
@@ -70,8 +70,8 @@ impl BeaconChain {
         }
     }
 
-    /// Validates the key and the period of a custom chain. Only [`BeaconChain::from_info_json`] has enough
-    /// information to check the hash of a chain other than quicknet.
+    /// Creates a chain after validating its key and period. The hash is checked only if it is quicknet's.
+    /// Checking another hash needs more fields, which only [`BeaconChain::from_info_json`] has.
     pub fn new(
         hash: [u8; 32],
         public_key: [u8; 96],
@@ -92,8 +92,8 @@ impl BeaconChain {
 
     /// Parses a relay's `/info` document, and checks that its hash matches its contents.
     pub fn from_info_json(json: &[u8]) -> Result<BeaconChain, BeaconError> {
-        // Other schemes have keys of other lengths, so check the scheme first: its error is the more useful
-        // one.
+        // Check the scheme first. Another scheme's key has a different length, and would cause a less useful
+        // parse error.
         let scheme: ChainInfoScheme = from_json(json).map_err(BeaconError::InvalidChainInfo)?;
         if scheme.name != SCHEME {
             return Err(BeaconError::UnsupportedScheme);

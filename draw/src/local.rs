@@ -44,7 +44,8 @@ impl LocalBeacon {
             period: period_seconds,
             genesis_time: genesis_seconds,
             hash: Hex([0; 32]),
-            // drand hashes the group of signers here. This beacon has one signer.
+            // In drand, this is the hash of the group of signers. This beacon has only one signer, so it
+            // hashes that signer's key.
             group_hash: Hex(sha256(&[&public_key])),
             scheme: SCHEME.to_owned(),
             metadata: ChainMetadata { beacon_id: "flashsale-local".to_owned() },

@@ -12,8 +12,10 @@ use crate::encoding::{FormatError, Hex, format_time, from_json};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Manifest {
+    /// The id of the product group whose stock is drawn.
     pub group: String,
-    /// Identifies the chain of the drand randomness beacon, a public service that signs numbered rounds.
+    /// The hash of the drand chain to use. drand is a public randomness beacon, and a chain is its series of
+    /// signed, numbered rounds.
     pub chain: [u8; 32],
     /// The beacon round whose signature decides the draw.
     pub round: u64,
@@ -51,8 +53,8 @@ impl Manifest {
     /// Parses a manifest, and rejects any text that two verifiers could read differently.
     pub fn from_json(json: &str) -> Result<Manifest, FormatError> {
         let ManifestDocument { group, chain, round, closes_at, stock } = from_json(json.as_bytes())?;
-        // With a comma or a newline in a product id, different lists of entries could produce the same hashed
-        // text, and so the same commitment.
+        // The commitment hashes the draw's entries as lines of comma-separated text. If ids could contain a
+        // comma or a newline, two different lists of entries could have the same commitment.
         if let Some(id) = stock.keys().chain([&group]).find(|id| !is_valid_id(id)) {
             return Err(FormatError::new(format_args!(
                 "an id must have 1 to 64 characters of A-Z a-z 0-9 _ . -, found {id:?}"

@@ -10,8 +10,9 @@ use crate::{Entry, Manifest, Signature, Ticket};
 
 const PROOF_FORMAT_VERSION: u64 = 1;
 
-/// Everything that is needed to repeat a draw. A public randomness beacon decides the draw with the signature
-/// that it publishes for a scheduled round. Until then, the proof has no signature and no winners.
+/// Everything that is needed to repeat a draw. A public randomness beacon publishes a signature for each
+/// scheduled round, and one such signature decides the draw. Until it is published, the proof has no
+/// signature and no winners.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proof {
     /// The exact JSON text of the [`Manifest`] (the draw's terms). Reformatting it could change its hash.
@@ -23,8 +24,8 @@ pub struct Proof {
     pub signature: Option<Signature>,
     /// The winning tickets, in ranking order.
     pub winners: Option<Vec<Ticket>>,
-    /// Whether the commitment was made after the beacon's round was due, when the signature may have been
-    /// known.
+    /// Whether the commitment was made after the deciding signature was due to be published. The seller may
+    /// then have known that signature.
     pub committed_late: bool,
 }
 

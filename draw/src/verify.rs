@@ -1,7 +1,8 @@
 //! Verifies the published proof of a lottery draw.
 //!
-//! The operator first publishes a commitment: a hash of the draw's entries and its manifest (its parameters
-//! and stock). A later round of a public randomness beacon then decides the winners.
+//! The operator first publishes a commitment, which is a hash of the draw's entries and manifest. The
+//! manifest lists the draw's parameters and stock. A later round of a public randomness beacon then decides
+//! the winners.
 
 use std::collections::HashSet;
 

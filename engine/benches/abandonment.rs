@@ -29,8 +29,8 @@ fn main() {
     let options = Options::from_args();
     let reporter = Reporter::new("abandonment", options);
     let units = if options.quick { 2_000 } else { 10_000 };
-    // The slots allow about 125 admissions per minute, so only the limit of 100 per minute reduces the
-    // throughput.
+    // The slots alone limit the queue to about 125 admissions per minute. A rate limit of 300 per minute
+    // therefore does not reduce the throughput, but one of 100 does.
     for (case, rate) in
         [("no rate limit", None), ("300 per minute", Some(300)), ("100 per minute", Some(100))]
     {
@@ -81,8 +81,8 @@ struct QueueSimulation {
     opened_at: UnixMillis,
     admission_duration: DurationMillis,
     actions: BTreeSet<(UnixMillis, ScheduledAction)>,
-    /// The buyer and time of each admission. A buyer can be admitted twice, if no unit was free at the end of
-    /// the first admission.
+    /// The buyer and time of each admission. If no unit is free when an admission expires, the buyer returns
+    /// to the queue and can be admitted again.
     admissions: BTreeSet<(u64, UnixMillis)>,
     /// The no-shows that still have a slot, oldest first.
     no_shows: VecDeque<(u64, UnixMillis)>,
@@ -179,7 +179,7 @@ impl QueueSimulation {
         }
     }
 
-    /// Records the estimates of a random 0.5% of the buyers.
+    /// Records the estimated wait that the queue reports for a random 0.5% of the buyers.
     fn sample_estimates(&mut self) {
         let sampled_at = self.fixture.now;
         for buyer in (0..self.buyer_count / 200)

@@ -29,7 +29,7 @@ fn main() {
     let options = Options::from_args();
     let reporter = Reporter::new("access", options);
     let buyer_count = options.scaled(1_000_000);
-    // The resident size is only meaningful before any memory has been freed, so this comes first.
+    // This runs first, because resident memory is an accurate measure only until some memory has been freed.
     let queue = measure_shuffle(&reporter, buyer_count);
     compare_poll_with_refusal(&reporter, &queue, buyer_count);
     compare_join_with_reservation(&reporter, queue, buyer_count);
@@ -44,7 +44,7 @@ fn measure_shuffle(reporter: &Reporter, buyer_count: u64) -> ShardFixture {
         opens_at: Some(opening),
         ..queue_settings(1)
     }))]);
-    // The first batch includes the shard's fixed overhead.
+    // Apply one batch before the baseline is read, so that the shard's fixed memory overhead is not counted.
     join_all(&mut fixture, 0..BATCH_SIZE, &JoinRequest::Queue(parse_text(GROUP_ID)));
     let before = resident_bytes();
     let report_bytes = |case| {
@@ -208,8 +208,7 @@ fn join_all(fixture: &mut ShardFixture, buyer_numbers: Range<u64>, request: &Joi
 fn finish_job(fixture: &mut ShardFixture, first: Timing) -> Vec<Timing> {
     let mut batches = vec![first];
     while fixture.shard.next_deadline().is_some_and(|deadline| deadline <= fixture.now) {
-        // The work allowed in a batch grows with the time since the previous batch. It is highest after 20
-        // ms.
+        // A batch may do more work the longer ago the previous batch was. A gap of 20 ms allows the most.
         fixture.now.0 += 20;
         batches.push(fixture.execute([]));
     }

@@ -98,8 +98,8 @@ fn measure(
     }
 }
 
-/// Applies one batch of `kind`, starting at reservation `first`. `key_salt` keeps the idempotency keys of
-/// different kinds distinct.
+/// Applies one batch of `kind`, starting at reservation number `first`. If `key_salt` is set, the commands
+/// get idempotency keys. The salt keeps the keys of different command kinds distinct.
 fn time_batch(fixture: &mut ShardFixture, kind: &CommandKind, first: u64, key_salt: Option<u64>) -> Timing {
     fixture.now.0 += 1;
     let proposals = (first..first + BATCH_SIZE).map(|number| Proposal {

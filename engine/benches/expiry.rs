@@ -1,9 +1,9 @@
 //! Measures the total cost and the longest batch when 10^6 holds (unpaid reservations) expire within one
 //! second.
 //!
-//! Like a shard's leader, the benchmark advances the shard's clock in slices, so that about 5,000 timers fire
-//! in each slice (see `Shard::capped_batch_time`). It applies one empty batch of commands per slice. The
-//! holds expire at 1,000 or 100 distinct instants, and their records are deleted a day later.
+//! To keep each batch short, a shard's leader advances the clock in slices that fire about 5,000 timers each
+//! (see `Shard::capped_batch_time`). The benchmark does the same, with one empty batch of commands per slice.
+//! The holds expire at 1,000 or 100 distinct instants, and their records are deleted a day later.
 
 mod harness;
 
@@ -47,8 +47,8 @@ fn main() {
     }
 }
 
-/// Creates a shard with `hold_count` holds, each for a new buyer. The holds expire at `instant_count` distinct times,
-/// one millisecond apart.
+/// Creates a shard with `hold_count` holds, each for a new buyer. The holds expire at `instant_count`
+/// distinct times, one millisecond apart.
 fn fixture_with_holds(hold_count: u64, instant_count: u64) -> ShardFixture {
     let mut fixture = ShardFixture::new(HOLD_DURATION);
     let per_instant = (hold_count / instant_count).max(1);
@@ -64,7 +64,8 @@ fn fixture_with_holds(hold_count: u64, instant_count: u64) -> ShardFixture {
     fixture
 }
 
-/// Advances time to `end` in slices. Returns the total time and the time of the longest slice.
+/// Advances the shard's clock to `end` in slices. Returns how long all slices took, and how long the slowest
+/// took.
 fn advance_time_in_slices(fixture: &mut ShardFixture, end: UnixMillis) -> (Timing, Timing) {
     let (mut sum, mut longest) = (Timing::default(), Timing::default());
     while fixture.now < end {

@@ -4,9 +4,9 @@
 //! after it doubles, so the result depends on the shard's size. The benchmark therefore samples sizes between
 //! a base size and twice that size, and prints the minimum and maximum.
 //!
-//! These counts exclude the allocator's overhead of 8 to 24 bytes per allocation. A hold needs an allocation
-//! of its own only for the id of a new buyer. The process's resident size includes the overhead. It is
-//! measured first, before any memory has been freed.
+//! These counts exclude the allocator's overhead of 8 to 24 bytes per allocation. A hold makes at most one
+//! allocation of its own, for the id of a new buyer. To include the overhead, the benchmark also measures the
+//! process's resident size. It does that first, so that no freed memory can be reused.
 
 mod harness;
 
@@ -42,8 +42,8 @@ fn sampled_sizes(base_hold_count: u64) -> impl Iterator<Item = u64> {
     (0..SIZE_SAMPLES).map(move |step| base_hold_count + base_hold_count * step / SIZE_SAMPLES)
 }
 
-/// Returns the bytes per hold in a new shard with `holds` holds. The first batch is excluded because it
-/// includes the shard's fixed overhead.
+/// Returns the bytes per hold in a new shard with `hold_count` holds. The first batch of reservations is
+/// excluded because it includes the shard's fixed overhead.
 fn bytes_per_hold(hold_count: u64, buyers: BuyerMix, with_keys: bool) -> f64 {
     let mut fixture = ShardFixture::new(DAY);
     reserve(&mut fixture, BATCH_SIZE, buyers, with_keys);

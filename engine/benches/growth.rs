@@ -2,7 +2,8 @@
 //! reservations).
 //!
 //! Hash table resizes, array reallocations and tree splits cause slow batches, but so does other load on the
-//! machine. The output therefore includes CPU time next to wall time, and the tenth slowest batch.
+//! machine. To help tell these causes apart, the output shows CPU time next to wall time, and also shows the
+//! tenth slowest batch.
 
 mod harness;
 

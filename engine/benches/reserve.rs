@@ -1,8 +1,9 @@
-//! Measures the cost of a reservation as the number of live holds grows.
+//! Measures the cost of a reservation as the number of live holds (unpaid reservations) grows.
 //!
 //! A shard with 10^3, 10^5 or 10^7 live holds applies batches of 1,000 requests from new or known buyers,
-//! with and without idempotency keys. Each timed round adds at most 5% to the holds, but at least one batch.
-//! The last two cases measure the cost of retaining events that an outbox consumer has not acknowledged.
+//! with and without idempotency keys. Each timed round applies enough batches to add at most 5% more holds,
+//! and always at least one batch. The last two cases measure the cost of keeping events that a consumer, such
+//! as a webhook, has not acknowledged.
 
 mod harness;
 

@@ -1,5 +1,5 @@
-//! Measures how long a snapshot pauses a shard, the cost of writes while the snapshot exists, and encoding
-//! and loading speed.
+//! Measures how long a snapshot pauses a shard, how much it slows later writes, and how fast it is encoded
+//! and loaded.
 //!
 //! Runs with 10^6 and 10^7 live holds (unpaid reservations). Records are stored in copy-on-write pages, and
 //! taking a snapshot copies one pointer per group of pages. While the snapshot is alive, the first write to a

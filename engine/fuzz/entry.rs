@@ -9,7 +9,7 @@ use engine::{
     ShardId, SnapshotLoader, UnixMillis, codec,
 };
 
-/// The shard id that snapshots are loaded for.
+/// The id of every shard that the entry points create or load.
 pub(crate) const SHARD: ShardId = ShardId(3);
 
 /// Decodes a command and checks that it round-trips.

@@ -1,5 +1,5 @@
-//! The deterministic core of flashsale: products, holds, limits, idempotency, payment sagas and orders as one
-//! pure state machine.
+//! The deterministic core of flashsale: one pure state machine for products, reservations, purchase limits,
+//! idempotency, payment sagas and orders.
 //!
 //! Applying commands, hashing the state and encoding it never depend on a clock, randomness, IO, threads or
 //! hash map order. The same command batches therefore produce the same state on every replica.

@@ -45,8 +45,8 @@ use crate::types::{
     ShardId, UnixMillis,
 };
 
-/// The state of one shard. An unpaid reservation takes about 200 bytes with its indexes, timer and buyer, and
-/// an idempotency record about 64 bytes.
+/// The state of one shard. An unpaid reservation uses about 200 bytes of memory, including its indexes, timer
+/// and buyer. An idempotency record uses about 64 bytes.
 ///
 /// Only [`Shard::apply`] changes the replicated state. It applies a batch: the commands of one log entry.
 /// Equal batches produce equal states, which [`Shard::state_hash`] can verify.
@@ -71,10 +71,10 @@ pub struct Shard {
     pub(crate) pending_tasks: PendingTaskIndex,
     /// The event consumers and their positions in the event stream.
     pub(crate) outbox: Outbox,
-    /// The events that the node has not yet taken to write to its event files. Not replicated.
+    /// New events that the node has yet to collect and write to its event journal on disk. Not replicated.
     pub(crate) event_blocks: Vec<EventBlock>,
-    /// The node's event files already contain the events up to this sequence number, so those events need not
-    /// be added to `event_blocks`. Not replicated.
+    /// The event journal already contains the events up to this sequence number, so those events need not be
+    /// added to `event_blocks`. Not replicated.
     pub(crate) journaled_through: u64,
     /// The list of archive files, which hold the orders of finished sales.
     pub(crate) archive: ArchiveManifest,
@@ -165,7 +165,8 @@ impl Shard {
         &self.cas_register
     }
 
-    /// Returns the state hash in O(1). It depends only on the content and is maintained incrementally.
+    /// Returns the state hash in O(1), because it is maintained incrementally. Equal states have equal
+    /// hashes.
     pub fn state_hash(&self) -> u64 {
         scalars_digest(self.now, self.state_machine_version, self.secret, self.event_sequence)
             .wrapping_add(self.digest.sum())

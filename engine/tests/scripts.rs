@@ -49,9 +49,9 @@ fn snapshot_reloads_do_not_change_script_output() {
     }
 }
 
-/// Prefixes of the refusal messages that must appear in the scripts. Some refusals are impractical to script:
-/// invariant violations, and the limits on the number of products and of payment event cursors.
-/// `engine/limits.rs` and the unit tests of the `shard` module cover those.
+/// Prefixes of the refusal messages that must appear in the scripts. Three refusals are impractical to
+/// script: an invariant violation, too many products, and too many stored positions in the payment provider's
+/// event lists. `engine/limits.rs` and the unit tests of the `shard` module cover those.
 const REQUIRED_REFUSALS: [&str; 101] = [
     "not ready",
     "too late",

@@ -1,6 +1,6 @@
 //! Measures memory use and fan-out latency with 20,000 subscribers to one product's stock stream.
 //!
-//! The HTTP server runs in this process, backed by the real inventory state machine. The subscribers run in a
+//! The HTTP server runs in this process, backed by the real shard state machine. The subscribers run in a
 //! child process on the same machine. The benchmark prints the memory per stream and the time from a
 //! reservation until the last subscriber sees it. It also prints this process's CPU time per stock change and
 //! while idle.

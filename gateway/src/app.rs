@@ -65,7 +65,7 @@ pub(crate) struct AppState {
 const PAYMENT_HEADROOM: i64 = 2_000;
 
 /// Number of operator requests that may be in flight beyond `in_flight_max`, so that operators can pause a
-/// sale under overload. The margin is large because a request that is shed briefly counts as in flight too.
+/// sale under overload. The margin is large because rejected requests also raise the count for a moment.
 const OPERATOR_HEADROOM: i64 = PAYMENT_HEADROOM + 1_000;
 
 impl App {
@@ -115,8 +115,9 @@ impl App {
     /// Like [`App::respond`], but if `head_check` is an error, responds with that error. `head_check` is the
     /// result of the caller's validation of the request line and headers.
     ///
-    /// Every reservation request creates this future, so it must stay small. An `async fn` would store the
-    /// request twice. So would an `async` block that awaits a future created outside the block.
+    /// Every reservation request creates the returned future, so the future must stay small. This function is
+    /// not `async`, and does not wrap the inner future in an `async` block: either would store the request
+    /// twice.
     pub(crate) fn respond_checked<B: RequestBody>(
         self,
         head_check: Result<(), Problem>,
@@ -166,9 +167,9 @@ impl App {
         async move {
             let path = request.uri().path();
             let admitted = match self.0.limiter.as_ref().filter(|_| !is_monitoring_path(path)) {
-                // This request is for a monitoring endpoint or arrived on the admin listener. Its caller may
-                // safely ask for a trace: monitoring is never traced, and only operators use the admin
-                // listener.
+                // Monitoring endpoints and the admin listener have no rate limits. Letting these callers
+                // force tracing is safe: monitoring requests are never traced, and only operators use the
+                // admin listener.
                 None => Ok(AdmittedRequest { may_request_trace: true, ..AdmittedRequest::default() }),
                 Some(limiter) if is_provider_webhook(path) => {
                     Ok(limiter.admit_webhook(peer, request.headers()))
@@ -205,8 +206,8 @@ impl App {
         }
     }
 
-    /// Routes the request, or sheds it if too many are in flight. The request is passed on before the future
-    /// is created, so that the future need not store another copy of the request.
+    /// Routes the request, or sheds it if too many are in flight. Routing happens before the `async` block,
+    /// so that the returned future does not store a second copy of the request.
     fn respond_with_load_shedding(
         &self,
         client: Option<IpAddr>,
@@ -295,7 +296,7 @@ impl App {
 }
 
 /// Removes a trailing slash, so that `/docs/` matches `/docs`. `/metrics/` keeps its slash. Otherwise a
-/// client could use it to get past a reverse proxy that blocks exactly `/metrics`.
+/// client could request `/metrics/` to get past a reverse proxy that blocks exactly `/metrics`.
 fn trim_trailing_slash(uri: &mut http::Uri) {
     let Some(path) = uri.path().strip_suffix('/').filter(|path| !matches!(*path, "" | "/metrics")) else {
         return;

@@ -9,16 +9,16 @@ use crate::backend_api::AttemptCounts;
 use crate::metrics::Metrics;
 use crate::routes::RESERVE_AND_PURCHASE_PATHS;
 
-/// A handle to a gateway's counters. It holds only the metrics, so it does not keep the node behind the
-/// gateway alive.
+/// A handle to a gateway's counters. It holds only the metrics, so it does not keep the rest of the server
+/// alive.
 #[derive(Clone, Debug)]
 pub struct AttemptCounters(pub(crate) Metrics);
 
 impl AttemptCounters {
     pub fn read(&self) -> AttemptCounts {
         let metrics = &self.0;
-        // These requests were refused before their route was known. Count them as attempts, because during a
-        // sale most of them are.
+        // These requests were refused before their route was known. Count them as attempts, because most
+        // requests during a sale are reservations or purchases.
         let before_routing = [
             ("shed_before_routing", metrics.requests_shed.get()),
             ("limited_before_routing", metrics.refusal_count("ip") + metrics.refusal_count("global")),

@@ -12,7 +12,7 @@ use crate::server::ConnectionConfig;
 
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Cluster name. The event feed uses it to recognize pagination cursors that another cluster issued.
+    /// Used to recognize session tokens and event pagination cursors that another cluster issued.
     pub cluster_name: String,
     pub buyer_auth: BuyerAuth,
     /// API tokens and their roles.

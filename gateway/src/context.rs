@@ -130,8 +130,9 @@ impl<P: BackendServices> HandlerContext<P> {
         self.await_command_output(shard, deadline, self.backend.inventory().submit(submission))
     }
 
-    /// Like [`HandlerContext::submit`], for a command that had to wait for other work. The command has no
-    /// effect if the leader refused a request with the same idempotency key after `arrived_at`.
+    /// Like [`HandlerContext::submit`], for a command that had to wait for other work. Meanwhile, a retry of
+    /// the same request may have been refused. The command must not succeed after that, so it has no effect
+    /// if the leader refused the same idempotency key after `arrived_at`.
     pub(crate) fn submit_delayed(
         &self,
         shard: ShardId,
@@ -256,9 +257,9 @@ impl<P: BackendServices> HandlerContext<P> {
             return self.catch_up_shards((0..shard_count).map(ShardId).collect(), deadline).await;
         };
         self.catch_up_shards(vec![self.shard_of(&product)], deadline).await?;
-        // The cache now has the group's products. A product's stock can be split into lanes, one per shard.
-        // All products of a group count their lanes from the same first shard, so the largest lane count
-        // covers every shard of the group.
+        // This node's product cache now has the group's products, so the group's other shards can be found. A
+        // product's stock can be split into lanes, which are on consecutive shards. Lane 0 is on the same
+        // shard for the whole group, so the product with the most lanes covers all of the group's shards.
         let group_filter = ProductFilter { sku: None, group: product.group().parse().ok() };
         let products = self.backend.inventory().cached_products(&group_filter, None, PRODUCTS_PER_SHARD);
         let lane_count = products.into_iter().map(|view| view.terms.lane_count).max().unwrap_or(1);

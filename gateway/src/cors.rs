@@ -11,9 +11,9 @@ use axum::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri, heade
 use axum::response::Response;
 
 const ALLOWED_METHODS: HeaderValue = HeaderValue::from_static("GET, POST, PUT, PATCH, DELETE");
-/// Request headers allowed in addition to the CORS-safelisted headers. Never add `flashsale-session`. The
-/// gateway accepts a session cookie only together with that header, so allowing the header would let other
-/// origins use an operator's session.
+/// Request headers allowed in addition to the CORS-safelisted headers. Never add `flashsale-session`, or
+/// other origins could use an operator's login session. The gateway accepts a session cookie only together
+/// with that header.
 const ALLOWED_HEADERS: HeaderValue = HeaderValue::from_static(
     "authorization, buyer-id, challenge-solution, content-type, idempotency-key, if-match, if-none-match, \
      last-event-id, traceparent, tracestate, x-request-id",

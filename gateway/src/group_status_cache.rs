@@ -1,6 +1,6 @@
 //! A short-lived cache of each product group's public status: whether it is sold openly, by queue or by
-//! lottery draw, and the state of that queue or draw. However many clients poll a group, this node reads its
-//! shard only a few times per second.
+//! lottery draw, and the state of that queue or draw. However many clients poll a group, this node reads the
+//! status from the group's shard only a few times per second.
 
 use std::collections::HashMap;
 use std::num::NonZeroU32;
@@ -114,7 +114,7 @@ impl PublicGroupStatus {
 }
 
 impl<P: BackendServices> HandlerContext<P> {
-    /// Returns a group's public state, which can be about a second out of date.
+    /// Returns a group's public status, which can be about a second out of date.
     pub(crate) async fn public_group_status(&self, group: &GroupId, deadline: Instant) -> ReadResult {
         let cached = match self.group_status_cache.find(group) {
             Some(cached) => cached,
@@ -143,8 +143,8 @@ impl<P: BackendServices> HandlerContext<P> {
     }
 
     /// Reads a group's status from the shard's leader. Use it if this node lacks a group, a draw or a draw's
-    /// result, because the data may not have been replicated here yet. Anonymous clients can trigger this
-    /// call, so it returns `not_found` above [`LEADER_READS_PER_SECOND`].
+    /// result, because the data may not have been replicated here yet. The call is rate limited, because
+    /// anonymous clients can trigger it. Calls beyond [`LEADER_READS_PER_SECOND`] fail with `not_found`.
     pub(crate) async fn group_status_from_leader(&self, group: &GroupId, deadline: Instant) -> ReadResult {
         self.group_status_cache.leader_read_limiter.check().map_err(|_| Problem::not_found())?;
         PublicGroupStatus::render(self.waiting_lists_from_leader(group, deadline).await?)

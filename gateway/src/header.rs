@@ -4,8 +4,8 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue};
 
 use crate::problem::Problem;
 
-/// Returns the header's value, if present. A repeated header is ambiguous and is rejected; `expected`
-/// describes a valid value for the error message.
+/// Returns the header's value, if present. Rejects a repeated header, because it is ambiguous. The error
+/// message uses `expected` to describe a valid value.
 pub(crate) fn single_header_value<'a>(
     headers: &'a HeaderMap,
     name: &HeaderName,

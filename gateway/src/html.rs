@@ -118,7 +118,8 @@ impl IntoResponse for HtmlPage {
         let headers = [
             (header::CONTENT_TYPE, HeaderValue::from_static("text/html; charset=utf-8")),
             (header::CONTENT_SECURITY_POLICY, self.csp),
-            // Not `no-referrer`: payment and CAPTCHA services check the page's origin.
+            // `no-referrer` would be too strict, because payment and CAPTCHA services check the page's
+            // origin.
             (header::REFERRER_POLICY, HeaderValue::from_static("strict-origin")),
             (header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")),
             // Browsers must revalidate the page, because its versioned asset URLs change when the node is

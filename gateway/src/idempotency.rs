@@ -49,8 +49,8 @@ impl IdempotencyKey {
         unquote(text).filter(|key| (1..=KEY_LENGTH_MAX).contains(&key.len())).map(IdempotencyKey)
     }
 
-    /// Builds a key that is specific to one request, for a route where the client's `key` is optional.
-    /// `request` is a single-line description of the request.
+    /// Builds a key for a route on which the client may omit `key`. The result combines `key`, if any, with
+    /// `request`, which is a single-line description of the request.
     pub(crate) fn derive_for_request(request: &str, key: Option<&IdempotencyKey>) -> IdempotencyKey {
         IdempotencyKey(format!("{request} {}", key.map_or("", IdempotencyKey::as_str)))
     }

@@ -1,5 +1,6 @@
-//! Generates random ids. The HTTP gateway does this, because a shard's replicated state machine must be
-//! deterministic. The ids are unpredictable: `rand`'s thread-local generator is cryptographically secure.
+//! Generates random ids for the commands that the HTTP gateway sends to shards. A shard cannot generate them,
+//! because its replicated state machine must be deterministic. The ids are unpredictable, because `rand`'s
+//! thread-local generator is cryptographically secure.
 
 use engine::waiting_lists::DrawTicket;
 use engine::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId, ShardId};

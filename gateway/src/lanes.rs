@@ -20,15 +20,15 @@ use crate::context::{CommandOutput, HandlerContext, with_deadline};
 use crate::problem::{ErrorCode, Problem};
 use crate::responses;
 
-/// How long after its arrival a stock reduction may be retried. A retry is needed if buyers take the units
-/// that were moved to lane 0 for removal.
+/// How long after its arrival the gateway may retry a stock reduction. A reduction first moves the units to
+/// lane 0, and needs a retry if buyers take them before they are removed.
 ///
-/// The leader rejects a request if it refused the same idempotency key after the request arrived. Our retries
-/// bypass that check with a new arrival time, so one could succeed after the client's own retry was refused.
-/// Clients are assumed not to retry within this window.
+/// The window is short so that it ends before a client would send its own retry. Otherwise the gateway's
+/// retry could succeed after the client's retry was refused. The leader cannot prevent that: it rejects only
+/// requests that arrived before the refusal, and each gateway retry claims a new arrival time.
 const REDUCTION_RETRY_WINDOW: Duration = Duration::from_millis(100);
-/// Pause before a stock reduction is retried. The leader rejects a request unless its arrival time is clearly
-/// after the last refusal of the same idempotency key, and it measures these times in milliseconds.
+/// Pause before a stock reduction is retried. The leader rejects a retry unless it arrives clearly after the
+/// previous try was refused. The leader compares these times in whole milliseconds.
 const REDUCTION_RETRY_PAUSE: Duration = Duration::from_millis(25);
 /// Maximum number of products whose lanes are updated concurrently after a change to a product group.
 const CONCURRENT_SYNCS_MAX: usize = 16;
@@ -145,7 +145,7 @@ impl<P: BackendServices> HandlerContext<P> {
         group: &GroupId,
         deadline: Instant,
     ) -> Result<(), Problem> {
-        // This node's product cache may not have the group's newest products yet.
+        // Update this node's product cache first, because it may lack the group's newest products.
         self.catch_up(headers, Some(ProductId::from(group)), deadline)
             .await
             .map_err(|_| lanes_behind_problem())?;
@@ -206,9 +206,9 @@ impl<P: BackendServices> HandlerContext<P> {
                 .await
             {
                 Err(problem) if has_enough_units && problem.code() == ErrorCode::StockCommitted => {}
-                // If this node's process was just suspended, the node backdates requests to the start of the
-                // suspension. The leader then sees this retry as older than the previous try's refusal, and
-                // rejects the retry.
+                // After this node's process was suspended, the node treats requests as if they had arrived
+                // when the suspension began. A retry can then seem older than the previous try's refusal, so
+                // the leader rejects the retry. Try again in that case.
                 Err(problem) if claimed_arrival > arrived_at && problem.code() == ErrorCode::Unavailable => {}
                 result => return result,
             }

@@ -25,7 +25,7 @@ const STATUS_CLASSES: [&str; 5] = ["1xx", "2xx", "3xx", "4xx", "5xx"];
 /// The gateway's metrics. All label values come from fixed sets, which bounds cardinality.
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics {
-    /// When the metrics were created, which is the time that all counters count from.
+    /// When the metrics were created. All counters count from this time.
     pub(crate) started_at: UnixMillis,
     reservation_outcomes: ReservationOutcomeCounters,
     webhooks: Family<OutcomeLabels, Counter>,

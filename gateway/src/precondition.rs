@@ -16,7 +16,8 @@ pub(crate) enum Precondition {
     MustNotExist,
     MustExist,
     RevisionIn(Vec<u64>),
-    /// Never satisfied: both headers were sent, or no ETag can match a revision.
+    /// Never satisfied. The request has both `If-Match` and `If-None-Match`, or none of its ETags is a
+    /// revision number.
     Unsatisfiable,
 }
 

@@ -62,7 +62,7 @@ pub(crate) fn with_location(mut response: Response, path: &str) -> Response {
     response
 }
 
-/// Returns a product response, with the revision as its `ETag`.
+/// Returns a product response. Its `ETag` is the product's revision number.
 pub(crate) fn product_response(
     status: StatusCode,
     product: &ProductView,

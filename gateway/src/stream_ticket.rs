@@ -18,8 +18,8 @@ use crate::time;
 
 /// Maximum lifetime of a ticket in a URL. It is short because URLs end up in logs.
 const URL_TICKET_TTL: DurationMillis = DurationMillis::from_secs(60);
-/// A URL ticket's issue time is rounded down to a multiple of this step, counted from the creation of the
-/// product or reservation. A request that is retried within the same step therefore gets the same URL.
+/// Rounding step for the issue time of a URL ticket, so that a request that is retried within one step gets
+/// the same URL. Steps are counted from the creation of the product or reservation.
 const EXPIRY_STEP: DurationMillis = DurationMillis::from_secs(10);
 /// Lifetime of a ticket for reconnecting. It can be long because the ticket never appears in a URL: the
 /// server sends it only inside a stream that is already authorized.

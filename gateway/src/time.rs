@@ -7,8 +7,8 @@ use engine::UnixMillis;
 /// The latest time that RFC 3339 can represent: the end of the year 9999.
 const RFC3339_MAX: UnixMillis = UnixMillis(253_402_300_799_999);
 
-/// Returns this node's wall-clock time, for uses such as ids and `Retry-After`. Sale windows and reservation
-/// expiry use the timestamps in the Raft log instead.
+/// Returns this node's wall-clock time, for example to generate ids or compute `Retry-After`. The opening and
+/// closing of sales and the expiry of reservations use the timestamps in the Raft log instead.
 pub(crate) fn now() -> UnixMillis {
     UnixMillis(u64::try_from(telemetry::wall_clock::now().as_millis()).unwrap_or(u64::MAX))
 }

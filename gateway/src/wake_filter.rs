@@ -9,7 +9,7 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{Context, Wake, Waker};
 
-/// Whether this thread is inside [`read_frame`].
+/// Whether this thread is inside [`read_frame_suppressing_wakeups`].
 #[derive(Default)]
 enum ReadState {
     #[default]
@@ -24,7 +24,7 @@ thread_local! {
     static READ_STATE: Cell<ReadState> = const { Cell::new(ReadState::Idle) };
 }
 
-/// A waker that forwards wakeups, except those caused inside [`read_frame`].
+/// A waker that forwards wakeups, except those caused inside [`read_frame_suppressing_wakeups`].
 struct FilteringWaker(Waker);
 
 impl Wake for FilteringWaker {
@@ -42,8 +42,8 @@ impl Wake for FilteringWaker {
     }
 }
 
-/// Wraps an HTTP/1.1 connection future so that [`read_frame`] does not wake it. Do not use it for HTTP/2,
-/// which needs the wakeup to release flow-control capacity for other bodies.
+/// Wraps an HTTP/1.1 connection future so that [`read_frame_suppressing_wakeups`] does not wake it. Do not
+/// wrap an HTTP/2 connection, which needs the wakeup to release flow-control capacity for other bodies.
 pub(crate) fn wrap_connection<F: Future>(future: F) -> impl Future<Output = F::Output> {
     // Boxed because the future must stay pinned while the closure can move.
     let mut future = Box::pin(future);

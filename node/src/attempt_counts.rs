@@ -24,8 +24,8 @@ const PEER_TIMEOUT: Duration = Duration::from_millis(250);
 pub struct AttemptCounts {
     pub started_at: UnixMillis,
     pub outcomes: BTreeMap<String, u64>,
-    /// Requests per latency bucket. The bucket bounds are not sent, so changing them requires a new RPC in
-    /// place of [`call::ATTEMPT_COUNTS`].
+    /// The number of requests in each latency bucket. Every node must use the same bucket bounds, because
+    /// they are not sent. Changing the bounds requires a new RPC in place of [`call::ATTEMPT_COUNTS`].
     pub latency_buckets: Vec<u64>,
 }
 

@@ -110,8 +110,8 @@ impl Node {
     }
 
     /// Returns an encoded [`JournalPage`] of events with sequence numbers in `after + 1..=through`. That
-    /// range must not be empty. The page omits the personal data of buyers who were erased by an event up to
-    /// `through`.
+    /// range must not be empty. If a buyer's erasure has a sequence number up to `through`, the page omits
+    /// that buyer's personal data.
     pub async fn journal_page(
         &self,
         shard: ShardId,
@@ -121,8 +121,8 @@ impl Node {
         if !self.serves_shard(shard) {
             return self.read_remote_file(shard, RemoteRead::JournalPage { after, through }).await;
         }
-        // A lagging replica may have the events but not know that a buyer was erased later, so it must
-        // refuse.
+        // A lagging replica could leak personal data: it may have the events but not know of a buyer's later
+        // erasure. It therefore refuses until it has applied the events up to `through`.
         if self.inspect(shard, Shard::event_sequence).await.is_none_or(|applied| applied < through) {
             return Err(unavailable_error(NOT_CAUGHT_UP_MESSAGE));
         }
@@ -145,7 +145,7 @@ impl Node {
     }
 
     /// Returns the archive file `id` of the snapshot at `log_index`. Fails if the file may contain an erased
-    /// buyer's data. That data cannot be removed here, because the snapshot records the file's checksum.
+    /// buyer's data. Removing that data here would change the file's checksum, which the snapshot records.
     pub async fn archive_file_for_backup(
         &self,
         shard: ShardId,
@@ -162,8 +162,8 @@ impl Node {
             (state.archive_manifest().file(id.number).cloned(), state.erased_buyers())
         });
         let (file, erasures) = state.await.ok_or_else(|| unavailable_error("this node is shutting down"))?;
-        // Erasing a buyer restores their archived orders to memory. The unredacted copies stay in the file
-        // until it is rewritten, so refuse a file that has restored orders.
+        // Refuse a file if any of its orders were restored (moved back to memory). Erasing a buyer restores
+        // that buyer's orders, but their personal data stays in the file until the file is rewritten.
         let file = file.filter(|file| file.id == id && file.restored_positions.is_empty());
         let file = file.ok_or(BackupReadError::FileOutdated)?;
         // An interrupted erasure may not have restored the orders yet, so also check the file's content.
@@ -201,8 +201,9 @@ fn redact_blocks(blocks: &[EventBlock], erasures: &ErasedBuyers) -> Result<Vec<E
     for event in blocks.iter().flat_map(|block| block.events_after(0)) {
         let mut event = event?;
         erasures.redact_event(&mut event);
-        // Remove the buyer's id from the erasure event too. Only the export to PostgreSQL uses that id. After
-        // a restore, the export copies the shard's already redacted state, so it does not need this event.
+        // Remove the buyer's id from the erasure event too. Only the PostgreSQL export needs that id, to
+        // erase its own copy. After a backup is restored, the export copies the shard's redacted state
+        // instead.
         if let EventPayload::Erasure(buyer) = &mut event.payload {
             *buyer = BuyerId::erased();
         }

@@ -7,11 +7,11 @@ use raft::peer::CallKind;
 pub const FORWARD: CallKind = CallKind(1);
 /// Fetches a leader's term, its shard's current time and the secret for hashing idempotency keys.
 pub const LEADER_INFO: CallKind = CallKind(2);
-/// Fetches the node's wall clock, and its estimate of the time that the shard's leader writes into the log.
+/// Fetches the node's wall clock, and its estimate of the clock with which the leader timestamps log entries.
 pub const NODE_TIME: CallKind = CallKind(3);
 /// Fetches a report on the status of the replica.
 pub const REPLICA_REPORT: CallKind = CallKind(4);
-/// Fetches the next page of the audit results that did not fit in the response to [`REPLICA_REPORT`].
+/// Fetches the next page of a replica report that did not fit in the response to [`REPLICA_REPORT`].
 pub const REPLICA_REPORT_PAGE: CallKind = CallKind(5);
 /// Fetches the replica's state hashes at the given log indexes.
 pub const STATE_HASHES: CallKind = CallKind(6);
@@ -62,5 +62,5 @@ pub const REPLICA_MOVE_PROGRESS: CallKind = CallKind(24);
 /// Requests more units for a stock lane (a shard's share of a product's stock) from the node that distributes
 /// that product's stock. The response may instead confirm that every lane is sold out.
 pub const REQUEST_LANE_STOCK: CallKind = CallKind(38);
-/// Reads record lists, events, archived orders or backup files from a node that has a replica of the shard.
+/// Reads reservations, orders, events or backup files from a node that has a replica of the shard.
 pub const REMOTE_READ: CallKind = CallKind(30);

@@ -1,5 +1,5 @@
-//! Tracks product and reservation changes on this node. One task, the consumer, collects the changes and uses
-//! them to update the clients' live streams.
+//! Tracks product and reservation changes on this node. One task, the consumer, collects the changes and
+//! pushes updates to clients over server-sent event streams.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -12,10 +12,10 @@ use tokio::time::Instant;
 /// changed.
 pub(crate) const CHANGED_RESERVATIONS_MAX: usize = 65_536;
 /// The consumer is assumed to be gone once this many changes have arrived in the `Invalidated` state. An
-/// active consumer ends that state sooner, because it calls [`ChangeTracker::next`] ten times a second.
+/// active consumer calls [`ChangeTracker::next`] ten times a second, which leaves that state much sooner.
 const UNPOLLED_CHANGES_MAX: usize = 10_000;
-/// The consumer counts as idle if changes are waiting and it has taken none for this long. Other nodes then
-/// stop collecting the ids of changed reservations for this node.
+/// The consumer counts as idle if changes are waiting and it has taken none for this long. This node then
+/// stops asking other nodes which of their reservations changed.
 const POLL_GAP_MAX: Duration = Duration::from_secs(2);
 
 /// Accumulator of changes, active from the first call to [`ChangeTracker::next`].
@@ -82,8 +82,9 @@ impl ChangeTracker {
         !matches!(*self.state(), TrackerState::Inactive)
     }
 
-    /// Returns whether the consumer is still polling: no changes are waiting, or it took changes within
-    /// `POLL_GAP_MAX`. The consumer polls while this node has open streams.
+    /// Returns whether the consumer is still polling: either no changes are waiting, or the consumer took
+    /// some within `POLL_GAP_MAX`. The consumer polls only while clients have event streams open on this
+    /// node.
     pub(crate) fn is_polled(&self) -> bool {
         matches!(&*self.state(), TrackerState::Recording(changes, taken_at)
             if *changes == LocalChanges::default() || taken_at.elapsed() < POLL_GAP_MAX)

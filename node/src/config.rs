@@ -23,10 +23,12 @@ pub struct Config {
     /// Cluster name. Peers from a different cluster are rejected.
     pub cluster: String,
     pub node: NodeId,
-    /// HTTP address for clients. The node also sends it to peers, whose configuration may not list it.
+    /// HTTP address for clients. The node also sends this address to its peers, because their configuration
+    /// may not list it.
     pub http_address: String,
     /// Peer address of every node, including this one. These nodes bootstrap a new cluster; after that, the
-    /// Raft log defines membership. An address here overrides the one in the log, so that it can be changed.
+    /// Raft log defines membership. An address here overrides the one in the log, so that an operator can
+    /// change a node's address.
     pub members: BTreeMap<NodeId, String>,
     /// Zone and role of the nodes in `members`. A node without an entry here has the defaults.
     pub attributes: BTreeMap<NodeId, NodeAttributes>,
@@ -48,7 +50,7 @@ pub struct Config {
     pub retained_entries: u64,
     /// How long each shard keeps its events on disk.
     pub journal_retention: JournalRetention,
-    /// How long after a product is archived its orders move to disk. `None` keeps them in memory.
+    /// Delay between archiving a product and moving its orders to disk. `None` keeps the orders in memory.
     pub archive_after: Option<Duration>,
     /// Newest state machine version that this node supports, normally [`engine::MAX_STATE_MACHINE_VERSION`].
     /// Tests override it to simulate an older or newer release during a rolling upgrade.
@@ -195,7 +197,8 @@ pub struct Env {
 }
 
 impl Env {
-    /// Returns the production defaults: real disk, writer threads, plain TCP and no randomness servers.
+    /// Returns the production defaults: real disk, writer threads, plain TCP, and no servers from which to
+    /// fetch lottery randomness.
     pub fn real() -> Env {
         Env {
             disk: Arc::new(RealDisk),

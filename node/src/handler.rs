@@ -139,9 +139,9 @@ impl PeerRequestHandler for NodeHandler {
     }
 
     fn on_unknown_shard(&self, shard: u16, is_from_leader: bool) {
-        // Open an empty replica of the shard, because the first election of a new Raft group needs the votes
-        // of empty replicas. If this node has deleted its replica, it must not vote, so only a message from
-        // the leader reopens the replica.
+        // Open an empty replica of the shard, because a new Raft group needs the votes of empty replicas for
+        // its first election. The exception is a replica that this node has deleted. It must not vote, so
+        // only a message from the leader reopens it.
         let slot = self.replicas.slot(ShardId(shard));
         if let Some(slot) = slot.filter(|slot| is_from_leader || !slot.is_deleted()) {
             slot.open_requests.notify_one();

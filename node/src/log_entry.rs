@@ -14,8 +14,8 @@ pub(crate) const BYTES_PER_WEIGHT_UNIT: usize = 512;
 /// Upper bound on the bytes that the idempotency key, the deadline and the entry header add to a command.
 const COMMAND_OVERHEAD_BYTES: usize = 72;
 
-/// Returns the size of a command in units of [`BYTES_PER_WEIGHT_UNIT`]. Batches are split by weight so that each
-/// entry fits in the log.
+/// Returns the size of a command in units of [`BYTES_PER_WEIGHT_UNIT`]. Batches are split by weight so that
+/// each entry fits in the log.
 pub(crate) fn command_weight(command: &Command) -> usize {
     // A `Reserve` command without `reference` or `metadata` always has weight 1, so skip measuring it.
     if let Command::Reserve(reserve) = command
@@ -35,8 +35,8 @@ pub struct BatchWithNonce {
     pub batch: Batch,
 }
 
-/// An error in decoding an entry. The log and the transport verify checksums, so the cause is not corruption:
-/// a different release of the server wrote the entry.
+/// An error in decoding an entry. It means that a different release of the server wrote the entry. The cause
+/// cannot be corruption, because the log and the transport verify checksums.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The entry is shorter than the nonce.

@@ -50,7 +50,8 @@ pub struct Node {
     pub(crate) product_cache: Arc<ProductCache>,
     /// Cached reads of the shards that this node does not serve.
     pub(crate) remote_cache: RemoteShardCache,
-    /// Requests units of a product whose stock is split into lanes (one share of the stock per shard).
+    /// Requests units from other shards when a product's stock lane (one shard's share of the stock) is
+    /// short.
     pub(crate) lanes: LanesHandle,
     pub(crate) payment_tasks: Arc<PaymentTaskQueue>,
     pub(crate) peers: PeerPool,
@@ -125,7 +126,7 @@ impl Node {
     }
 
     /// Returns the reason why the next Raft log segment cannot be allocated, if any. While disk space is
-    /// short, the node transfers leadership where possible. It exits when the current segment is full.
+    /// short, the node transfers leadership where possible. The node exits when the current segment is full.
     pub fn disk_shortage(&self) -> Option<Arc<str>> {
         self.disk_shortage.borrow().clone()
     }
@@ -140,8 +141,8 @@ impl Node {
         self.replicas.slots().iter().map(|slot| (slot.shard, *slot.leader.borrow()))
     }
 
-    /// Returns the shard's log time (the clock that timestamps its log entries) if this node leads it, and
-    /// the wall clock time otherwise.
+    /// Returns the time of the clock that timestamps the shard's log entries, if this node leads the shard.
+    /// Otherwise returns the wall clock time.
     pub fn log_time(&self, shard: ShardId) -> UnixMillis {
         let reading = ClockReading::now();
         let leader_time = self.replicas.slot(shard).and_then(|slot| {
@@ -200,7 +201,8 @@ impl Node {
     pub async fn stop(self) {
         self.stop.cancel();
         self.peer_server.shutdown().await;
-        // A panic in the task aborts the process, so an error means that its runtime is gone.
+        // The join error can be ignored. A panic in the task aborts the process, so an error only means that
+        // the task's runtime has shut down.
         let _finished = self.replica_lifecycle_task.await;
         for replica in self.replicas.open_replicas() {
             replica.stop().await;

@@ -19,7 +19,7 @@ pub struct TaskUpdates {
     pub is_reset: bool,
     /// Whether this node leads the shard.
     pub is_leader: bool,
-    /// The complete task list of each changed reservation. At most one entry per open saga.
+    /// The complete task list of each reservation whose tasks have changed.
     pub sagas: BTreeMap<ReservationId, Vec<PaymentTask>>,
 }
 

@@ -1,6 +1,6 @@
 //! Connects a node to the payment provider. This module limits new payments to the provider's capacity, runs
-//! the payment saga actor, and polls the provider's events. It also writes the result of each payment task to
-//! its shard's Raft log.
+//! the payment saga actor, and polls the provider's events. It also writes the result of each payment task
+//! (such as capturing or refunding a payment) to the Raft log of the task's shard.
 
 use std::fmt;
 use std::sync::{Arc, Weak};
@@ -100,7 +100,7 @@ impl PaymentWorker {
         PaymentWorker { provider_handle, saga: SagaHandle::start(core, deps), event_poller }
     }
 
-    /// Stops all work. The next leader picks up any unfinished tasks.
+    /// Stops all work. Each shard's next leader picks up the shard's unfinished payment tasks.
     pub async fn shutdown(&self) {
         self.event_poller.shutdown().await;
         self.saga.shutdown().await;

@@ -44,8 +44,9 @@ use crate::{Config, Error, actors};
 /// Number of snapshots that load at the same time at startup.
 const CONCURRENT_LOADS_MAX: usize = 8;
 
-/// The local replica of one shard. After this replica closes, a later replica of the shard may reuse its
-/// inbox. [`Replica::while_open`] ends a task's work before that can happen.
+/// The local replica of one shard. After this replica closes, a later replica of the shard may reuse the
+/// inbox. A task that uses the inbox therefore runs in [`Replica::while_open`], which cancels the task when
+/// this replica closes.
 pub(crate) struct Replica {
     pub(crate) shard: ShardId,
     pub(crate) inbox: Arc<ShardInbox>,
@@ -270,8 +271,8 @@ impl Replica {
     }
 }
 
-/// Stops the inventory actor and closes the journal (the shard's event files). Stopping the inventory actor
-/// also stops the expiry actor.
+/// Stops the inventory actor, which runs the shard's state machine, and closes the journal (the shard's event
+/// files). Stopping the inventory actor also stops the actor that expires reservations.
 async fn stop_actors_and_close_journal(shard: ShardId, inbox: &ShardInbox, journal: &Journal) {
     let (done, stopped) = oneshot::channel();
     inbox.push_work(InternalWork::Stop(done));

@@ -1,4 +1,4 @@
-//! The replicas that are open on this node. They open and close as shards move between nodes.
+//! The shard replicas that are open on this node. They open and close as shards move between nodes.
 
 pub(crate) mod lifecycle;
 pub(crate) mod store;
@@ -45,7 +45,8 @@ pub(crate) struct ReplicaSlot {
     pub(crate) log: ShardLog,
     /// `Some` if this node has ever deleted a replica of the shard.
     pub(crate) tombstone: watch::Sender<Option<Tombstone>>,
-    /// Notified when another node sends a message to the shard's Raft group while no replica is open here.
+    /// Asks this node to open a replica of the shard. It is notified when a Raft message for the shard
+    /// arrives while no replica is open.
     pub(crate) open_requests: Notify,
     serving: watch::Sender<bool>,
     replica: RwLock<Option<Arc<Replica>>>,
@@ -94,7 +95,8 @@ impl ReplicaSlot {
         self.tombstone().is_some_and(|tombstone| !tombstone.is_reopened)
     }
 
-    /// Returns whether this node has ever deleted a replica of the shard. If so, its Raft group exists.
+    /// Returns whether this node has ever deleted a replica of the shard. If so, the shard's Raft group
+    /// already exists and must not be initialized again.
     pub(crate) fn has_tombstone(&self) -> bool {
         self.tombstone.borrow().is_some()
     }

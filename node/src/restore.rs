@@ -152,8 +152,8 @@ pub fn restore(config: &Config, backup: &BackupFiles) -> Result<(), Error> {
     let store = SnapshotStore::open(Arc::clone(&disk), &data_dir.snapshot_dir())?;
     let placements = config.initial_placement();
     if placements.iter().any(|placement| !placement.voters.contains(&config.node)) {
-        // Some shards are assigned only to other nodes. If the operator restores none of those nodes, they
-        // would bootstrap such a shard as new and empty. Prevent that by recording that every shard exists.
+        // Record that every shard already exists. Some shards are assigned only to other nodes. If the
+        // operator restored none of those nodes, they would otherwise create such a shard as new and empty.
         mark_all_shards_existing(Arc::clone(&disk), &staging, config.shard_count)
             .map_err(io_error("write to", &staging))?;
     }

@@ -98,7 +98,7 @@ pub(crate) fn on_snapshot_installed(shard: ShardId, applied: LogId, hash: u64) {
     }
 }
 
-/// Copy of the entries being applied, kept to report them to the host afterwards.
+/// A copy of the log entries being applied. It is kept so that they can be reported to the host afterwards.
 pub(crate) struct ObservedEntries(Vec<CommittedEntry>);
 
 impl ObservedEntries {
@@ -107,7 +107,7 @@ impl ObservedEntries {
         current_host().map(|_| ObservedEntries(entries.to_vec()))
     }
 
-    /// Reports each applied entry to the host with its state hash.
+    /// Reports each applied entry to the host, together with the hash of the shard's state after that entry.
     pub(crate) fn report_applied(self, shard: ShardId, hashes: &HashHistory) {
         let Some(host) = current_host() else { return };
         for entry in &self.0 {

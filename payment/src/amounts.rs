@@ -58,9 +58,9 @@ const MINIMUM_AMOUNTS: &[(&str, u64)] = &[
 /// price is set.
 const AMOUNT_MAX: u64 = 999_999_999_999;
 
-/// Currencies whose amounts must be a multiple of 10 (they have three decimals) or of 100 (they have no
-/// decimals, but Stripe counts them in hundredths).
+/// Currencies with three decimals. Stripe requires the last decimal to be 0.
 const MULTIPLE_OF_10_CURRENCIES: &[&str] = &["bhd", "jod", "kwd", "omr", "tnd"];
+/// Currencies that have no decimals, but that Stripe counts in hundredths.
 const MULTIPLE_OF_100_CURRENCIES: &[&str] = &["isk", "ugx"];
 
 /// Returns the limits on one payment in `currency`, or `None` if the provider does not support it.

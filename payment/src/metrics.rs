@@ -30,8 +30,8 @@ pub(crate) struct CallMetrics {
 
 impl Default for CallMetrics {
     fn default() -> CallMetrics {
-        // Create the common series with a value of zero. Otherwise a rate query would miss their first
-        // increment.
+        // Create the common series with a value of zero, because Prometheus's `rate()` misses the first
+        // increment of a series that did not exist before.
         let done_series = Endpoint::ALL.map(|endpoint| ((endpoint, RESULT_DONE), 0));
         let confirm_series =
             [RESULT_DECLINED, RESULT_REQUIRES_ACTION].map(|result| ((Endpoint::ConfirmIntent, result), 0));

@@ -33,9 +33,9 @@ impl Provider {
         }
     }
 
-    /// Waits until a new payment through `account` may start. A payment may start when the rate limiter is
-    /// about to allow its first call. Returns `false` if the wait is cancelled or the rate limiter cannot
-    /// queue the payment.
+    /// Waits until the rate limiter is about to allow the first call of a new payment through the merchant
+    /// account `account`. Returns `false` if the wait is cancelled or the rate limiter cannot queue the
+    /// payment.
     pub async fn wait_to_start(
         &self,
         account: &AccountName,

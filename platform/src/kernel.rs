@@ -19,8 +19,8 @@ pub const CLOCK_COUNTS_SUSPEND: bool =
 /// Returns monotonic microseconds since boot, including suspend if [`CLOCK_COUNTS_SUSPEND`]. On Linux it
 /// costs one vDSO call.
 ///
-/// A node must notice that its machine was suspended. Otherwise it would treat old requests that waited in
-/// socket buffers as new ones (see `docs/adr/0005-refusals.md`).
+/// A node needs this clock to notice that its machine was suspended. Otherwise it would treat old requests
+/// that waited in socket buffers as new ones (see `docs/adr/0005-refusals.md`).
 #[inline]
 pub fn micros_since_boot() -> u64 {
     let time = clock_gettime(BOOT_CLOCK);

@@ -55,8 +55,8 @@ impl Platform for Portable {
         None
     }
 
-    /// Returns the resident memory. It includes pages of mapped files, so callers detect a memory shortage
-    /// slightly early.
+    /// Returns the resident memory. That overstates the memory in use, because it includes pages of mapped
+    /// files. Callers therefore detect a memory shortage slightly early.
     fn memory_used(&self) -> io::Result<u64> {
         let stats = memory_stats::memory_stats();
         Ok(stats.ok_or_else(|| io::Error::other("the system did not report it"))?.physical_mem as u64)

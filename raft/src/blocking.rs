@@ -26,8 +26,8 @@ pub async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -
     Ok(tokio::task::spawn_blocking(work).await?)
 }
 
-/// Locks `mutex` even if it is poisoned. The thread that panicked reports the panic, and other threads must
-/// still be able to reply to their callers.
+/// Locks `mutex` even if it is poisoned, so that a panic in one thread does not stop other threads from
+/// replying to their callers. The thread that panicked reports the panic itself.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -14,8 +14,8 @@ use crate::types::NodeId;
 
 const IDENTITY_FILE: &str = "identity";
 const LOCK_FILE: &str = "lock";
-/// A file whose presence shows that the Raft log was created. If the log is later missing, the node refuses
-/// to start with an empty one, because it may have acknowledged the lost entries.
+/// A file whose presence shows that the Raft log was created. If the log later goes missing, the node refuses
+/// to start, because it may have acknowledged entries that are now lost.
 const LOG_CREATED_FILE: &str = "log-begun";
 /// A file that is written when this node's state has diverged from the other replicas. It holds the reason.
 const DIVERGED_FILE: &str = "diverged";
@@ -40,8 +40,8 @@ struct DataDirIdentity {
 
 /// The cluster and node that a data directory belongs to.
 ///
-/// It includes the shard count, which must never change: a product's shard is its id's hash modulo that
-/// count.
+/// The shard count is stored too, because it must never change: a product's shard is the hash of the product
+/// id modulo that count.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DataDirOwner {
     pub cluster: String,

@@ -27,8 +27,8 @@ pub(crate) fn abort() -> ! {
     std::process::abort();
 }
 
-/// Runs `task` and aborts the process if it panics, because peers would still count a partly running node as
-/// healthy. The panic hook has already reported the panic.
+/// Runs `task` and aborts the process if the task panics. Otherwise the node would keep running without the
+/// task, and its peers would still consider it healthy. The panic hook logs the panic.
 pub async fn abort_on_panic(task: impl Future<Output = ()>) {
     if AssertUnwindSafe(task).catch_unwind().await.is_err() {
         abort();

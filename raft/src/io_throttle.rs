@@ -9,8 +9,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// The size of one background write, a multiple of the disk's block size. It is small because each write and
-/// each sync of the write-ahead log may have to wait for one background write.
+/// The size of one background write, a multiple of the disk's block size. It is small, because a write or
+/// sync of the write-ahead log may have to wait until one background write finishes.
 pub(crate) const WRITE_CHUNK_BYTES: u32 = 64 << 10;
 /// Minimum working time between two pauses.
 const WORK_TIME_MIN: Duration = Duration::from_micros(100);

@@ -120,8 +120,8 @@ impl ReplacementHistory {
         }
         let mut lineage = self.clone().merge(&ReplacementHistory::from_pair(old, new)).lineage(old);
         lineage.remove(&new);
-        // Look for a node of the lineage, other than `old` and `new`, that has no successor. Such a node has
-        // already replaced `old`, or is replacing it.
+        // Look for a competing replacement: a node of the lineage, other than `old` and `new`, that has no
+        // successor. Such a node has already replaced `old`, or is replacing it.
         let competing_replacement =
             lineage.iter().copied().find(|&node| node != old && self.successor(node).is_none());
         match competing_replacement {

@@ -23,7 +23,8 @@ const MAGIC: [u8; 8] = *b"FLASHTOM";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tombstone {
-    /// The newest log entry that this node had for the shard before deleting it, across all deletions.
+    /// The newest log entry of the deleted replica. If this node has deleted several replicas of the shard,
+    /// it is the newest entry that any of them had.
     pub last_log_id: Option<LogId>,
     /// The log index of a committed membership entry that excludes this node. That entry comes after the
     /// node's last acknowledgement of an entry.
@@ -39,9 +40,9 @@ impl Tombstone {
         candidate_last_log_id >= self.last_log_id
     }
 
-    /// Returns whether the membership entry `log_id` is newer than this node's removal. A reopened replica
-    /// also replays older membership entries, which may list this node. Those entries must not make the
-    /// replica start an election or serve requests.
+    /// Returns whether the membership entry `log_id` is newer than this node's removal. If this node gets a
+    /// replica of the shard again, that replica replays older membership entries, which may list this node.
+    /// Those entries must not make the replica start an election or serve requests.
     pub fn precedes_membership(&self, log_id: Option<LogId>) -> bool {
         log_id > self.last_log_id && log_id.is_some_and(|log_id| log_id.index > self.removal_index)
     }

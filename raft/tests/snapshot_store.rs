@@ -294,7 +294,8 @@ fn failed_sync_keeps_previous_snapshot() {
         let error = write_snapshot(&store, 2, b"second").unwrap_err();
         assert!(matches!(error, Error::Sync { .. }), "{error}");
         assert_eq!(current_index(&store), Some(1));
-        // The rename may already have happened, in which case the new file is complete.
+        // If the second sync failed, the new file was already complete and renamed. Either snapshot may then
+        // be current after a crash.
         disk.crash(1);
         let index = current_index(&open_store(&disk)).unwrap();
         assert!(index == 1 || sync_count == 1, "{index}");

@@ -45,7 +45,7 @@ pub(crate) enum Error {
         "cannot download the capture of shard {shard} ({reason}); check `flashsale cluster status` and the nodes' \
          logs, then take a new backup"
     )]
-    /// A snapshot that a node took for this backup is no longer available. Users know it as a capture.
+    /// A snapshot that a node took for this backup is no longer available. The message calls it a "capture".
     NamedSnapshotLost { shard: u16, reason: String },
     #[error(transparent)]
     RestoreFiles(#[from] node::restore::Error),

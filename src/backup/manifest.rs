@@ -71,8 +71,8 @@ struct HistoryFile {
 }
 
 impl ManifestShard {
-    /// Lists the downloaded files of `shard` in `dir`, and restricts its journal and archive files to their
-    /// owner. Performs blocking I/O.
+    /// Lists the downloaded files of `shard` in `dir`, and makes its journal and archive files accessible
+    /// only to their owner. Performs blocking I/O.
     pub(crate) fn from_dir(
         dir: &Path,
         shard: u16,

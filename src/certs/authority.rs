@@ -74,8 +74,8 @@ impl CertificateAuthority {
         }))
     }
 
-    /// Creates and writes a new signing CA for `cluster`. The `trusted` certificates stay in the bundle. Uses
-    /// blocking I/O.
+    /// Creates and writes a new signing CA for `cluster`. The new CA bundle also contains the `trusted`
+    /// certificates. Uses blocking I/O.
     pub(super) fn create(
         paths: &CaPaths,
         cluster: &str,
@@ -119,8 +119,8 @@ impl CertificateAuthority {
     ) -> Result<(String, String), rcgen::Error> {
         (params.not_before, params.not_after) = validity_period(lifetime);
         params.use_authority_key_identifier_extension = true;
-        // Every full TLS handshake signs with this key, and P-256 is many times faster than the default
-        // P-384.
+        // Use P-256 rather than the default P-384. Every full TLS handshake signs with this key, and P-256 is
+        // many times faster.
         let key_pair = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let certificate = params.signed_by(&key_pair, &self.issuer)?;
         Ok((certificate.pem(), key_pair.serialize_pem()))

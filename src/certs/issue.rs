@@ -41,7 +41,7 @@ pub(crate) enum IssueMode {
     Renew,
     /// Create a new signing CA and keep trusting the old one.
     NewCa,
-    /// Trust only the signing CA.
+    /// Stop trusting old CAs, and trust only the CA that signs new certificates.
     DropOldCa,
 }
 
@@ -55,7 +55,7 @@ pub(crate) fn issue(request: &IssueRequest<'_>) -> Result<IssueReport, Error> {
         IssueMode::CreateMissing | IssueMode::Renew => {
             request.nodes.iter().map(|node| issue_for_node(request, node, &authority)).collect()
         }
-        // Node certificates stay unchanged until every node trusts the new CA.
+        // Issue no node certificate here. One signed by a new CA works only once every node trusts that CA.
         IssueMode::NewCa | IssueMode::DropOldCa => Ok(Vec::new()),
     };
     Ok(IssueReport { cluster: request.cluster.to_owned(), mode: request.mode, ca: ca_report, nodes: nodes? })

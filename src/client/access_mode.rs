@@ -145,8 +145,8 @@ impl ModeChangeArgs {
 }
 
 impl OpeningArgs {
-    /// Adds the settings to `body`. Fails if omitting --opens-at would open a scheduled queue or draw,
-    /// because opening cannot be undone.
+    /// Adds the settings to `body`. Omitting --opens-at means "open now", which cannot be undone. This method
+    /// therefore fails if the flag is omitted while the queue or draw is scheduled to open later.
     async fn add_to_body(&self, body: &mut Value, group: &GroupArgs, mode: &str) -> Result<(), Error> {
         body["message"] = json!(self.message);
         match &self.opens_at {

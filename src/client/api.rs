@@ -21,7 +21,7 @@ use super::tls_setup::{self, root_cause};
 use crate::config::Secret;
 use crate::{backup, outbound_http};
 
-/// How long a call is retried.
+/// How long a failed request is retried.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for one request to one node.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -113,7 +113,7 @@ impl ApiRequest {
     }
 }
 
-/// A request to one node that got either no response, or status 503 or 504.
+/// The failure of a request to one node: there was no response, or the status was 503 or 504.
 struct NodeFailure {
     reason: String,
     kind: FailureKind,

@@ -15,11 +15,12 @@ use crate::output;
 
 /// Backs up a running cluster, for use with `flashsale restore`.
 ///
-/// Each shard is snapshotted at one committed log index. It includes every write acknowledged before the
-/// backup started, and its retained events and archived orders. Shards that share a product's stock (lanes)
-/// are captured together, so that no unit moving between them is duplicated or lost. Sales continue during
-/// the backup. All files are verified and listed in a manifest, which is written last: a directory without
-/// one is incomplete. A backup contains buyer data, so protect it like the data directories.
+/// Each shard is snapshotted at one committed log index. Its backup includes every write acknowledged before
+/// the backup started, its retained events and its archived orders. Shards that share a product's stock
+/// (lanes) are snapshotted together, so that no unit moving between them is duplicated or lost. Sales
+/// continue during the backup. All files are verified and listed in a manifest. The manifest is written last,
+/// so a directory without one is incomplete. A backup contains buyer data, so protect it like the data
+/// directories.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// The output directory, which must be new or empty.

@@ -101,8 +101,8 @@ async fn fetch_node_status(api: &ApiClient) -> Result<(String, ClusterStatus), E
     }
 }
 
-/// Returns the shards without a leader. A node reports a leader only if that leader and a quorum responded
-/// during the request, so the result is never stale.
+/// Returns the shards without a leader. The status names a leader only if that leader and a quorum responded
+/// while the status was being collected. A stale leader therefore cannot hide a leaderless shard.
 fn leaderless_shards(status: &ClusterStatus) -> impl Iterator<Item = &ShardStatus> {
     status.shards.iter().filter(|shard| shard.leader.is_none())
 }

@@ -198,8 +198,8 @@ fn format_ids(ids: &[u64]) -> String {
     ids.iter().map(u64::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// Formats progress as one line: how many shards have moved, and the stage of one shard that has not. Most
-/// shards are only waiting for their turn, so the line shows one that is moving, if possible.
+/// Formats progress as one line: how many shards have moved their replicas, and the stage of one unfinished
+/// shard. Prefers a shard that is moving to one that is waiting for its turn.
 pub(super) fn format_progress(change: &ClusterChange) -> String {
     let unfinished = || change.moves.iter().filter(|shard_move| shard_move.stage != "done");
     let summary = match change.moves.len() {

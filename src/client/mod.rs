@@ -85,7 +85,8 @@ pub(crate) fn run(command: Command) -> Result<(), Error> {
 }
 
 /// Runs a `flashsale draw` (lottery) subcommand that calls a cluster. These subcommands are not part of
-/// [`Command`], because `flashsale draw` also has a subcommand that needs no cluster.
+/// [`Command`], because the top-level parser combines them with `draw verify`, which does not use this
+/// client.
 pub(crate) fn run_draw(command: DrawCommand) -> Result<(), Error> {
     block_on(access_mode::draw::run(command))
 }

@@ -32,7 +32,7 @@ pub(crate) enum Command {
         #[command(flatten)]
         target: ConnectionArgs,
     },
-    /// Shows an order with its charges, dispute, metadata and refunds.
+    /// Shows an order with its charges (such as shipping), dispute, metadata and refunds.
     Show {
         /// The order's id.
         id: String,
@@ -66,9 +66,9 @@ pub(crate) enum Command {
     },
     /// Makes the cluster read an order's captured amount, refunds and disputes from the payment provider.
     ///
-    /// The cluster does this by itself when the provider reports a change from the last 30 days. Use this
-    /// command for an older change, or for a difference that `reconcile` reports. The command returns before
-    /// the order is updated.
+    /// The cluster does this automatically when the provider reports a change from the last 30 days. Use this
+    /// command for an older change, or for a difference that `flashsale reconcile` reports. The command
+    /// returns before the order is updated.
     Sync {
         /// The order's id.
         id: String,

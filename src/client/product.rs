@@ -131,8 +131,9 @@ struct GroupChangeCounts {
 }
 
 impl ProductOrGroupArgs {
-    /// Posts to `action`, such as `/pause`, under the path of the group or product. Only `/schedule` has a
-    /// `body`. That route exists only for groups, so a single product gets the `body` with PATCH instead.
+    /// Sends a POST to `action`, such as `/pause`, under the path of the product or product group. Only
+    /// `/schedule` has a `body`, and that route exists only for product groups. To schedule a single product,
+    /// this sends the `body` in a PATCH of the product.
     async fn send(self, action: &str, body: Option<Value>) -> Result<(), Error> {
         let ProductOrGroupArgs { precondition, target, .. } = self;
         let id = self.id.unwrap_or_default();
@@ -217,8 +218,8 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
     }
 }
 
-/// Returns `sku` as given if a product has it, otherwise in Unicode NFC. Imports normalize SKUs to NFC, while
-/// the API stores them unchanged.
+/// Returns `sku` unchanged if a product has exactly that SKU. Otherwise returns its Unicode NFC form. Either
+/// form may be stored: catalog imports normalize SKUs to NFC, but the API does not.
 async fn resolve_stored_sku(target: &ConnectionArgs, sku: String) -> Result<String, Error> {
     let normalized = catalog::text::to_nfc(&sku).into_owned();
     if normalized == sku {

@@ -18,8 +18,9 @@ use super::{ConnectionArgs, Error};
 use crate::config::Config;
 use crate::outbound_http;
 
-/// How long before `--since` to start reading, because a payment is created before its order. The gap is at
-/// most one day, the longest reservation that can be paid through the provider. The second day is a margin.
+/// The provider's payments are fetched from this long before `--since`, because a payment is created before
+/// its order. A reservation that is paid through the provider lasts at most one day, which limits the gap.
+/// The second day is a margin.
 const LOOKBACK_SECS: u64 = 2 * 86_400;
 
 /// Compares orders with the payment provider's ledger; exits with status 1 if they differ.
@@ -86,8 +87,8 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     }
 }
 
-/// Adds the currencies of payments that have no order to `currencies`, by asking the provider. Stops at the
-/// first failed call. Amounts whose currency stays unknown are printed in minor units.
+/// Asks the provider for the currency of each payment that has no order, and adds it to `currencies`. Stops
+/// at the first failed call. Amounts whose currency stays unknown are printed in minor units.
 async fn add_currencies(
     provider: &Provider,
     differences: &[Difference],

@@ -60,7 +60,9 @@ pub(crate) struct ClusterStatus {
 #[derive(Debug, Deserialize)]
 pub(crate) struct NodeStatus {
     pub(crate) id: u64,
+    /// The address of the node's HTTP API.
     pub(crate) http: String,
+    /// The address at which other nodes reach this node.
     pub(crate) peer: String,
     /// The peer address recorded in the Raft membership, if it differs from the address in the responding
     /// node's configuration.
@@ -215,12 +217,13 @@ pub(crate) struct CurrencyTotals {
 /// Counts of open alarms by kind. An alarm marks a payment that needs an operator's attention.
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct AlarmCounts {
-    /// Payments whose reserved stock was released before the provider confirmed their cancellation.
+    /// Payments whose reserved stock was released before the provider confirmed that the payment was
+    /// cancelled.
     pub(crate) unsettled: u64,
     /// Payments that were captured without an order and are being refunded.
     pub(crate) compensating: u64,
     pub(crate) capture_failed: u64,
-    /// Orders whose units went back on sale with a refund, after which the buyer's bank rejected the refund.
+    /// Orders whose refund was rejected by the buyer's bank after the units had gone back on sale.
     pub(crate) refund_returned: u64,
     /// Orders with an open dispute. Older servers omit it.
     #[serde(default)]
@@ -230,6 +233,7 @@ pub(crate) struct AlarmCounts {
 /// A payment that needs an operator's attention.
 #[derive(Debug, Deserialize)]
 pub(crate) struct OpenAlarm {
+    /// The kind of alarm, such as `capture_failed`.
     pub(crate) alarm: String,
     pub(crate) reservation_id: String,
     pub(crate) product_id: String,
@@ -243,7 +247,7 @@ pub(crate) struct SinkList {
     pub(crate) sinks: Vec<SinkStatus>,
 }
 
-/// The status of event delivery to a webhook or a sink (a PostgreSQL database or Kafka cluster).
+/// The status of event delivery to one destination: a webhook, a PostgreSQL database or a Kafka cluster.
 #[derive(Debug, Deserialize)]
 pub(crate) struct SinkStatus {
     pub(crate) name: String,

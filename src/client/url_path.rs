@@ -5,8 +5,8 @@ pub(crate) fn product_path(id: &str, suffix: &str) -> String {
     format!("/v1/products/{}{suffix}", encode_segment(id))
 }
 
-/// Percent-encodes `id`, so that an invalid id with a slash reaches the server as one segment and gets a
-/// useful error.
+/// Percent-encodes `id` as one path segment. An id with a slash then still reaches the right route, where the
+/// server can explain why the id is invalid.
 pub(super) fn encode_segment(id: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'.' | b'-');
     let encode_byte =

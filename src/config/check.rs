@@ -51,7 +51,8 @@ struct SettingRow {
     takes: &'static str,
 }
 
-/// Validates the configuration at `path` and reports its settings, restricted to `node` if given.
+/// Validates the configuration at `path` and reports its settings. If `node_id` is given, the report omits
+/// the other nodes.
 pub(crate) fn build_report(path: &Path, node_id: Option<u64>) -> Result<ConfigReport, Error> {
     let settings = sources::read_settings(path)?;
     let config = Config::from_settings(&settings)?;
@@ -123,7 +124,7 @@ fn derived_default(setting: &SettingSpec, item: &str, config: &Config) -> Option
         }
         "limits.idle_timeout" => format!("{}s", config.limits.idle_timeout.as_secs_f64()).into(),
         "payment.account.*.requests_per_second" => {
-            // The rate is a whole number, and must not be printed as `100.0`.
+            // Convert the rate through text, so that a whole number is printed as `100`, not `100.0`.
             setting
                 .kind
                 .parse(&config.payment.as_ref()?.accounts.get(item)?.rate_limits.per_account.to_string())?

@@ -10,8 +10,8 @@ use ipnet::IpNet;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 
-/// Deserializes a raw value and converts it. A failure says only "invalid value", because `config::schema`
-/// supplies the description of the accepted values that the user sees.
+/// Deserializes a raw value and converts it. The error says only "invalid value", because the user never sees
+/// it. The user sees the description of the accepted values in `config::schema` instead.
 pub(super) fn deserialize_and_convert<'de, D: Deserializer<'de>, Raw: Deserialize<'de>, T>(
     input: D,
     convert: impl FnOnce(Raw) -> Option<T>,
@@ -60,8 +60,8 @@ pub(super) fn parse_size(text: &str) -> Option<u64> {
     u64::try_from(u128::from(digits) * unit_bytes / scale).ok()
 }
 
-/// Deserializes the name of a webhook or event sink. The server later adds a prefix to this name, so the
-/// length limit leaves room for the prefix.
+/// Deserializes the name of a webhook or event sink. The length limit leaves room for a prefix that the
+/// server adds when it registers the name as an event consumer.
 pub(super) fn consumer_name<'de, D: Deserializer<'de>>(input: D) -> Result<String, D::Error> {
     deserialize_and_convert(input, |name: String| (name.len() <= 48).then_some(name))
 }

@@ -49,7 +49,8 @@ fn read_chain(settings: &RawSettings) -> Result<BeaconChain, Error> {
 
 /// Parses a relay's URL. Plain HTTP is allowed, because nodes verify every signature that a relay returns.
 fn parse_relay_url(text: &str) -> Option<Uri> {
-    // Parse with `reqwest` first, because it sends the requests and is stricter than `Uri`, as with ports.
+    // Parse with `reqwest` first, because `reqwest` sends the requests and rejects some URLs that `Uri`
+    // accepts, such as those with an invalid port.
     let url: Uri = reqwest::Url::parse(text).ok()?.as_str().parse().ok()?;
     let is_valid = matches!(url.scheme_str()?, "http" | "https") && !text.contains(['?', '#']);
     (is_valid && !has_credentials(&url)).then_some(url)

@@ -187,7 +187,8 @@ fn forwarded_header<'de, D: Deserializer<'de>>(input: D) -> Result<ForwardedHead
     })
 }
 
-/// Deserializes the CAPTCHA URL. Every call carries the secret, so plain HTTP is allowed only on loopback.
+/// Deserializes the CAPTCHA URL. Plain HTTP is allowed only on loopback, because requests contain the secret
+/// key.
 fn captcha_url<'de, D: Deserializer<'de>>(input: D) -> Result<Uri, D::Error> {
     let is_allowed = |url: &Uri| {
         matches!(

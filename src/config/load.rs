@@ -53,8 +53,8 @@ impl Config {
     }
 
     /// Returns a copy of this single-node configuration in which the node listens for peers, so that nodes
-    /// can be added without a restart. A single node can run without that port, so an error from this method
-    /// causes only a warning.
+    /// can be added without a restart. The caller treats an error as only a warning, because a single node
+    /// can run without a peer port.
     fn with_single_peer_port(&self, settings: &RawSettings) -> Result<Config, Error> {
         let (mut config, id) = (self.clone(), self.nodes[0].id);
         config.nodes[0].peer = Some(nodes::read_listener(settings, &format!("node.{id}.peer"))?);

@@ -71,7 +71,7 @@ pub(crate) struct ClusterSection {
     /// because products are assigned to shards by a hash modulo this number.
     #[serde(deserialize_with = "number::<_, _, 1, 4_096>")]
     pub(crate) shards: u16,
-    /// Replicas of each shard in a new cluster. See [`Config::replicas`] for the default.
+    /// Replicas of each shard in a new cluster. See [`Config::replica_count`] for the default.
     #[serde(deserialize_with = "replica_count")]
     pub(crate) replicas: Option<u16>,
     #[serde(deserialize_with = "duration::<_, 5, 10_000>")]
@@ -83,7 +83,7 @@ pub(crate) struct ClusterSection {
     /// Allows three things on non-loopback addresses: unauthenticated buyers, unencrypted peer traffic, and
     /// plain HTTP to the payment provider.
     pub(crate) insecure: bool,
-    /// Retains recent events for `GET /v1/events`.
+    /// Whether recent events are retained for `GET /v1/events`.
     pub(crate) keep_events: bool,
 }
 

@@ -19,8 +19,8 @@ pub(crate) struct NodeSection {
     pub(crate) id: u64,
     pub(crate) attributes: NodeAttributes,
     pub(crate) http: ListenerConfig,
-    /// Listener for traffic between nodes. Only a single-node cluster may omit it. Such a cluster must then
-    /// be restarted with this listener before nodes can be added.
+    /// Listener for traffic between nodes. It is `None` if the configuration has only one node. That node
+    /// must be restarted with this listener before other nodes can be added.
     pub(crate) peer: Option<ListenerConfig>,
     /// Separate listener for operator routes and metrics. If `None`, they are served on `http`.
     pub(crate) admin: Option<ListenerConfig>,

@@ -10,7 +10,8 @@ use super::error::Error;
 use super::secret::Secret;
 use super::settings::RawSettings;
 
-/// Hosts that always bypass the proxy, because secrets may be sent to them over plain HTTP.
+/// Hosts that always bypass the proxy. Requests to them may carry secrets over plain HTTP, which a proxy
+/// could read.
 const LOOPBACK_HOSTS: &str = "localhost,127.0.0.0/8,::1";
 
 /// Settings for outgoing HTTP calls. They apply to the payment provider, webhook endpoints, the identity

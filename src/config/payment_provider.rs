@@ -16,10 +16,13 @@ struct PaymentSection {
     base_url: String,
     #[serde(deserialize_with = "signing_secrets")]
     webhook_secrets: Vec<Secret>,
+    /// Interval between checks that the buyer's bank has not rejected a succeeded refund.
     #[serde(deserialize_with = "duration::<_, 1_000, { 7 * 86_400_000 }>")]
     refund_recheck: Duration,
+    /// Time that a buyer has to authorize a payment.
     #[serde(deserialize_with = "duration::<_, 5_000, { 14 * 60_000 }>")]
     window: Duration,
+    /// Interval between polls of the provider's event list.
     #[serde(deserialize_with = "duration::<_, 100, 86_400_000>")]
     event_poll: Duration,
 }
@@ -99,8 +102,9 @@ fn account_name<'de, D: Deserializer<'de>>(input: D) -> Result<engine::AccountNa
     deserialize_and_convert(input, |name: String| engine::AccountName::new(&name).ok())
 }
 
-/// Deserializes webhook signing secrets. Rejects API keys that were pasted here by mistake. An API key
-/// verifies no real event, and a publishable key would let anyone forge events.
+/// Deserializes webhook signing secrets, and rejects API keys that were pasted here by mistake. With an API
+/// key as the secret, every real event would fail verification. With a publishable key, which is public,
+/// anyone could also forge events.
 fn signing_secrets<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<Secret>, D::Error> {
     let is_api_key =
         |secret: &Secret| ["pk_", "sk_", "rk_"].iter().any(|prefix| secret.expose().starts_with(prefix));

@@ -13,8 +13,8 @@ use super::settings::RawSettings;
 /// The longest retention that can be configured: about 100 years.
 const AGE_MAX_MS: u64 = 36_525 * 86_400_000;
 
-/// Reads `[events]`. If `keep_events` is false, the retention defaults to zero: clients cannot poll for past
-/// events, so an event is not needed once its consumers have acknowledged it.
+/// Reads `[events]`. `keep_events` says whether clients may poll for past events. If they may not, the
+/// retention defaults to zero, because an event is not needed once its consumers have acknowledged it.
 pub(super) fn read_journal_retention(
     settings: &RawSettings,
     keep_events: bool,

@@ -115,7 +115,7 @@ fn name<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error>
 }
 
 /// Accepts only HTTP and HTTPS URLs, because the sale page navigates to them and a `javascript:` URL would
-/// run code. Rejects URLs with credentials, because every buyer can read them.
+/// run code. Rejects URLs with credentials, because the page shows its URLs to every buyer.
 fn web_url<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
     optional_text(input, |text| {
         let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"))?;

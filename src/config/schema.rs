@@ -325,7 +325,7 @@ pub(super) fn is_section(key: &str) -> bool {
 }
 
 /// Returns whether `key` is a secret setting or a section that contains one. Errors must not echo the value
-/// of such a key, whatever its type.
+/// of such a key, even if the value has the wrong type.
 pub(super) fn may_hold_secrets(key: &str) -> bool {
     let pattern = wildcard_key(key);
     let is_within = |setting: &SettingSpec| {
@@ -399,7 +399,8 @@ mod tests {
         assert!(find_setting("node.7.http").is_none());
     }
 
-    /// The values in `cluster.toml`, including commented-out values, must match the defaults.
+    /// The values in the example file `cluster.toml`, including commented-out values, must match the
+    /// defaults.
     #[test]
     fn example_config_matches_defaults() {
         let (mut section, mut checked) = (String::new(), 0);

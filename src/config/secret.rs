@@ -106,8 +106,9 @@ pub(crate) fn env_var(name: &str) -> Option<String> {
     std::env::var_os(name).as_deref().map(decode_env_value)
 }
 
-/// Converts a variable's value to a string, dropping any byte order mark and line ending from a Windows file.
-/// This also works for a UTF-16 file that has only ASCII characters, because shells drop the NUL bytes.
+/// Converts a variable's value to a string. The value may come from a Windows text file, so this drops any
+/// byte order mark and line ending. ASCII text from a UTF-16 file works too, because the shell has already
+/// dropped its NUL bytes.
 pub(super) fn decode_env_value(value: &OsStr) -> String {
     const BYTE_ORDER_MARKS: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
     let bytes = value.as_encoded_bytes();

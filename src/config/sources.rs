@@ -88,7 +88,8 @@ fn pasted_text_hint(text: &str, offset: usize) -> Option<&'static str> {
     })
 }
 
-/// The file's text and the settings read so far. Each `start` below is a byte offset in the text.
+/// Parses the configuration file's text into settings. The `start` parameter of each method is a byte offset
+/// in that text.
 struct FileReader<'t> {
     text: &'t str,
     settings: RawSettings,
@@ -143,7 +144,7 @@ impl FileReader<'_> {
                 id.to_string()
             }
             Some(Json::String(name)) if is_valid_item_name(&name) => name,
-            // An item name is safe to print, even though its section may hold secrets.
+            // The error may quote the name, because a name is never secret, unlike other keys of the item.
             _ => {
                 return Err(self.invalid_value_error(
                     name.span().start,
@@ -194,7 +195,8 @@ fn describe_toml_value(value: &DeValue<'_>) -> String {
     to_json(value).map_or_else(|| format!("a TOML {}", value.type_str()), |value| format_quoted(&value))
 }
 
-/// Returns whether `text` can be part of an environment variable name and survive case folding.
+/// Returns whether `text` may name an item of a `[[section]]` list. The name must be usable inside an
+/// environment variable's name, which is converted to lowercase and split at `__`.
 fn is_valid_item_name(text: &str) -> bool {
     let is_allowed =
         |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || matches!(byte, b'_' | b'-');

@@ -93,8 +93,8 @@ fn plain_password_warning(sink: &SinkConfig) -> Option<String> {
 
 fn single_node_warnings(config: &Config) -> Vec<String> {
     let [node] = config.nodes.as_slice() else { return Vec::new() };
-    // A single node has no peers to tell it that the cluster already exists. If its id changes, it silently
-    // starts with a new, empty data directory. Look for the old directory next to the new one.
+    // Warn if another node's data directory is next to this node's. That happens when the id of a single node
+    // is changed: the node has no peers to tell it about the old data, so it silently starts empty.
     let siblings =
         node.data_dir.parent().and_then(|parent| parent.read_dir().ok()).into_iter().flatten().flatten();
     let unused_data_dirs = siblings

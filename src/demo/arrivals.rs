@@ -1,8 +1,8 @@
 //! Schedules the arrival of simulated buyers in the demo. A slow warm-up comes first, then a ramp to the peak
 //! rate. Finally, the buyers who got no unit return and try again.
 //!
-//! With `--watch`, a slower schedule ([`super::pace`]) replaces the warm-up and the ramp. With `--rate`,
-//! arrivals at a fixed rate replace the ramp.
+//! With `--watch`, a slower schedule ([`super::watch_pace`]) replaces the warm-up and the ramp. With
+//! `--rate`, arrivals at a fixed rate replace the ramp.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};

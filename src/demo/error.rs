@@ -11,7 +11,7 @@ pub(crate) enum Error {
          {min}"
     )]
     TooFewBuyers { buyers: u32, stock: u32, min: u32 },
-    /// The sale is too large for `--access`, which sells through a queue (waiting room) or a draw (lottery).
+    /// The sale is too large to run through a queue or a lottery draw, which the `--access` flag selects.
     #[error("--access allows at most --stock {stock} and --buyers {buyers}, so that the demo ends in time")]
     TooLargeForQueueOrDraw { stock: u32, buyers: u32 },
     #[error(

@@ -27,12 +27,13 @@ pub(super) struct FairnessReport {
     polls: u64,
     /// The number of buyers who were admitted from the queue or won the draw.
     selected: usize,
-    /// The number of buyers to whom the waitlist offered a hold.
+    /// The number of buyers on the waitlist who were offered a reservation.
     offers: usize,
-    /// The number of buyers who got a hold or an order without being admitted, winning or getting an offer.
+    /// The number of buyers who got a reservation or an order without an admission, a win or a waitlist
+    /// offer.
     bypassed: usize,
-    /// Whether the demo saw the hash of the draw's entries before the random value that picks the winners was
-    /// due. That order proves that the entries were fixed first. Null for a queue.
+    /// Whether the demo confirmed that the draw's entries were fixed before anyone could know the winners.
+    /// For that, it must see the entries' hash before the draw's random value is due. Null for a queue.
     timing_checked: Option<bool>,
 }
 

@@ -15,7 +15,7 @@ use crate::up::LocalCluster;
 const CONDITION_POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Interval between requests for the leader's id.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Timeout of each wait. A demo that is slowed down for watching adds its own duration in `wait_until`.
+/// Timeout of each wait. If the demo is slowed down for viewers, `wait_until` adds the sale's duration.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Kills the leader while units are available, holds (unpaid reservations) are active and payments are in
@@ -31,8 +31,9 @@ pub(super) async fn kill_and_restart(
     spared_node: Option<u64>,
 ) -> Result<Option<u64>, Error> {
     let api = cluster.api_client()?;
-    // At full speed, the moment to kill is shorter than one request, so look up the leader early. In a
-    // slowed-down demo, the leader could change before that moment, so look it up just before the kill.
+    // At full speed, look up the leader early, because the right moment for the kill can pass during the
+    // lookup. In a slowed-down demo, look it up just before the kill, because an early result could be stale
+    // by then.
     let is_time_to_find_leader = || {
         if plan.watch_pace.is_some() { should_kill(plan, progress) } else { progress.granted_holds.get() > 0 }
     };
@@ -64,8 +65,8 @@ fn should_kill(plan: &DemoPlan, progress: &LoadProgress) -> bool {
     if plan.watch_pace.is_some() && plan.access_mode != Some(AccessMode::Draw) {
         return progress.granted_holds.get() * 2 >= i64::from(plan.stock);
     }
-    // A queue or a lottery draw creates many holds at once, so polling could miss the stock levels below.
-    // Wait only for a payment in progress.
+    // With a queue or a lottery draw, wait only for a payment in progress. Both create many holds at once, so
+    // polling could miss the stock levels that the code below requires.
     if plan.access_mode.is_some() {
         return progress.units_in_payment.get() > 0;
     }
@@ -88,8 +89,8 @@ async fn wait_until(plan: &DemoPlan, condition: impl Fn() -> bool) -> bool {
     true
 }
 
-/// Waits for a leader other than `spared_node`. If `spared_node` leads, it does so only until the cluster
-/// moves leadership back to the shard's preferred node.
+/// Waits for a leader other than `spared_node`. The spared node leads only temporarily, because the cluster
+/// moves leadership back to the shard's preferred leader, which is another node.
 async fn wait_for_leader(api: &ApiClient, spared_node: Option<u64>) -> Result<Option<u64>, Error> {
     let start = Instant::now();
     while start.elapsed() < WAIT_TIMEOUT {

@@ -18,8 +18,8 @@ const QUEUE_OR_DRAW_STOCK_MAX: u32 = 500;
 const QUEUE_OR_DRAW_BUYERS_MAX: u32 = 10_000;
 /// The longest time over which buyers may arrive with `--rate`.
 const ARRIVAL_SECS_MAX: u32 = 3_600;
-/// Maximum requests per second for each endpoint of the payment provider. A higher rate could produce rate
-/// limits that the nodes' configuration rejects.
+/// Maximum requests per second for each endpoint of the payment simulator. The demo copies the simulator's
+/// rate limits into the nodes' configuration, which rejects limits that are too high.
 const ENDPOINT_RATE_MAX: u32 = 25_000;
 
 /// The faults that the payment provider simulator injects.
@@ -150,7 +150,8 @@ impl DemoPlan {
 
     pub(super) fn from_args(args: &Args) -> Result<DemoPlan, Error> {
         let Args { access: access_mode, watch: watch_pace, rate: arrivals_per_sec, batch, .. } = *args;
-        // Without a queue or a draw, the sale sells out after few buyers, so `--watch` needs more units.
+        // `--watch` needs more units to fill its time, because a sale without a queue or a draw sells out
+        // after only a few buyers.
         let watched_stock = args.buyers.map_or(500, |buyers| (buyers / BUYERS_PER_UNIT_MIN).min(500));
         let stock = args.stock.unwrap_or(if watch_pace.is_some() && access_mode.is_none() {
             watched_stock

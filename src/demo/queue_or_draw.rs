@@ -20,8 +20,8 @@ use crate::loadgen::{self, BuyerAttempt, LoadGenerator, QueueOrDrawBuyer};
 
 /// Interval between the reservation requests of buyers who ignore the queue or draw.
 const BYPASS_ATTEMPT_INTERVAL: Duration = Duration::from_millis(20);
-/// The time from the close of entries to the beacon round. The demo fails if the cluster does not publish its
-/// commitment within this time.
+/// The time from the close of entries until the beacon publishes its random value. The demo fails if the
+/// cluster does not publish its commitment within this time.
 const DRAW_DELAY_SECONDS: u64 = 4;
 
 /// Returns the API path of the product group that contains the demo's product, followed by `suffix`.
@@ -96,7 +96,8 @@ pub(super) async fn run_buyers(
     }
 }
 
-/// Returns whether the draw is done. Also saves the draw's commitment if the beacon's round is not due yet.
+/// Returns whether the draw is done. Also saves the draw's commitment, but only while the beacon's random
+/// value is still unknown. A saved commitment thus proves that the cluster published it in time.
 async fn is_draw_done(api: &ApiClient, generator: &LoadGenerator) -> bool {
     let Ok(draw) =
         api.call(ApiRequest::get(group_path("/draw"))).await.and_then(|reply| reply.json::<DrawResponse>())

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 const DURATION_MIN: Duration = Duration::from_secs(2);
 const DURATION_MAX: Duration = Duration::from_secs(30 * 60);
-/// The fraction of the sale's duration after which the stock should be gone and the remaining buyers rush in.
+/// The fraction of the sale's duration after which the stock should be sold out. The remaining buyers then
+/// arrive in one wave.
 const SOLD_OUT_TIME_FRACTION: f64 = 0.65;
 /// The average number of buyers needed to sell one unit, given that a quarter abandon or cancel their
 /// reservation.

@@ -27,8 +27,8 @@ impl WatchPrompts {
     /// node.
     pub(super) async fn print_link_and_wait(&mut self, cluster: &LocalCluster) -> Result<u64, Error> {
         let (shard, leader) = find_leader(&cluster.api_client()?).await?;
-        // Shard N prefers the node at index N as its leader, so leadership may move to that node. Avoid both
-        // that node and the current leader.
+        // Leadership of shard N may still move to its preferred leader, the node at index N. Pick a node that
+        // is neither the preferred nor the current leader.
         let others = cluster.nodes.iter().cycle().skip(usize::from(shard.0) + 1);
         let node = others.take(2).find(|node| Some(node.id) != leader).expect("the demo has three nodes");
         // The token is safe to print: it is read-only, and the cluster listens on loopback and ends with the

@@ -48,7 +48,7 @@ impl<'a> AttemptResult<'a> {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct AttemptTiming {
-    /// Latency is measured from here.
+    /// The scheduled send time if there is one, or else the first send. Latency is measured from it.
     pub(super) started_at: Instant,
     pub(super) last_sent_at: Instant,
     pub(super) done_at: Instant,
@@ -123,7 +123,8 @@ pub(super) fn record_result(
     }
 }
 
-/// Records a granted reservation, and spawns a task that follows it until it is paid, cancelled or expired.
+/// Records a granted reservation, and spawns a task that runs until the reservation is paid, cancelled or
+/// expired.
 pub(super) fn start_checkout(generator: &Rc<LoadGenerator>, attempt: BuyerAttempt, reservation: &str) {
     generator.stats.borrow_mut().record_grant(Instant::now(), &generator.outage);
     generator.progress.granted_holds.add(1);

@@ -1,7 +1,7 @@
 //! Sends attempts (reservation requests) through `POST /v1/reservations/batch`.
 //!
-//! Attempts wait in one queue. Sender tasks, each with its own connection, take turns to remove a batch. This
-//! keeps refused attempts cheap: they need no task, timer or allocation of their own.
+//! Attempts wait in one queue. Sender tasks, each with its own connection, take turns to remove a batch. An
+//! attempt that the server refuses therefore never needs a task, timer or allocation of its own.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -42,7 +42,8 @@ pub(super) struct BatchQueue {
     ready_attempts: RefCell<VecDeque<PendingAttempt>>,
     /// The number of attempts that are waiting for the time of their retry.
     delayed_count: Cell<usize>,
-    /// Held by the sender whose turn it is. The lock is fair, which spreads the batches over the nodes.
+    /// Held by the sender whose turn it is. The senders prefer different nodes and the lock is fair, so the
+    /// batches are spread over the nodes.
     sender_lock: Mutex<()>,
     /// Wakes the sender that holds `sender_lock` when a batch may be ready.
     batch_ready: Notify,
@@ -161,8 +162,8 @@ fn record_results(
         let first_sent_at = *pending.first_sent_at.get_or_insert(outcome.first_sent_at);
         pending.may_have_applied |=
             outcome.may_have_applied || result.is_ok_and(|result| result.status == 504);
-        // If an earlier send may have taken effect, a 429 or 503 does not reveal whether it did. Such an
-        // attempt is therefore retried even if `should_retry_rejected` is false.
+        // If an earlier send may have taken effect, a 429 or 503 for a later send leaves the outcome unknown.
+        // Such an attempt is therefore retried even if `should_retry_rejected` is false.
         let is_final = match result {
             Ok(result) if should_retry(result.status, should_retry_rejected || pending.may_have_applied) => {
                 let wait = Duration::from_secs(result.retry_after);

@@ -1,5 +1,5 @@
-//! Plays a load generator buyer from the moment it gets a hold (an unpaid reservation) until the hold is
-//! paid, cancelled or expired.
+//! Simulates a buyer's checkout for the load generator. The checkout starts with a hold (an unpaid
+//! reservation), and ends when the hold is paid, cancelled or expired.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -141,7 +141,8 @@ impl ActiveHold<'_> {
         }
     }
 
-    /// Sends a request, retrying on an unknown outcome, a 429 or a 503. Returns `None` if retries time out.
+    /// Sends a request, and retries after a 429, a 503 or any failure that leaves its outcome unknown.
+    /// Returns `None` if the retries time out.
     async fn send(&self, build: impl FnOnce(&RequestFactory) -> RawRequest) -> Option<RawResponse> {
         self.generator.checkout_pool.send(|| build(&self.generator.request_factory), true).await.response.ok()
     }

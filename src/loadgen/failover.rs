@@ -73,7 +73,7 @@ impl FailoverClient {
     }
 
     /// Sends a request to `preferred_node`, then to the other nodes in turn with the same idempotency key,
-    /// until its outcome is known. With `retry_rejected`, also retries on 429 and 503.
+    /// until its outcome is known. If `retry_rejected` is set, also retries on 429 and 503.
     pub(super) async fn send(&mut self, request: &RawRequest, retry_rejected: bool) -> RetryOutcome {
         let first_sent_at = Instant::now();
         let (mut last_sent_at, mut node, mut failure) =
@@ -84,8 +84,8 @@ impl FailoverClient {
             }
             // A failed connect means that nothing was sent.
             if let Ok(connection) = self.connection(node).await {
-                // After an unknown outcome, a 429 or 503 does not show whether the earlier send took effect,
-                // so keep retrying.
+                // If an earlier send may have taken effect, keep retrying after a 429 or 503. Those responses
+                // say nothing about the earlier send.
                 let retry_rejected = retry_rejected || failure == RetriesExhausted::OutcomeUnknown;
                 match connection.send(request).await {
                     Ok(response) if !should_retry(response.status, retry_rejected) => break Ok(response),

@@ -24,7 +24,7 @@ use crate::client::NodeEndpoint;
 
 /// Maximum concurrent checkout requests (pay, poll, cancel), separate from the limit on reservation requests.
 const CHECKOUT_CONCURRENCY: usize = 48;
-/// Checkout queue length above which new arrivals are paused.
+/// New buyers stop arriving while more than this many checkout requests are waiting.
 const CHECKOUT_QUEUE_MAX: usize = 200;
 /// Maximum reservation requests waiting for a connection. At this limit, they use about 100 MB of memory.
 const WAITING_REQUESTS_MAX: usize = 100_000;

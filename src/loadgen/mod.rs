@@ -5,7 +5,7 @@
 //! - [`attempt`] sends one reservation request, and [`batch`] sends many in one HTTP request.
 //! - [`queue_or_draw`] simulates buyers who must first pass a queue (waiting room) or win a lottery draw.
 //! - [`checkout`] follows a granted reservation until it is paid, cancelled or expired.
-//! - [`verification`] compares the acknowledged results with the cluster's state after the run.
+//! - [`verification`] checks after the run that the cluster's state matches the responses to buyers.
 //! - [`report`] formats the results.
 
 mod attempt;

@@ -32,8 +32,8 @@ impl ClientPool {
         }
     }
 
-    /// Waits for a client, in FIFO order, and calls [`FailoverClient::send`]. The request is built only then,
-    /// so that waiting tasks stay small.
+    /// Waits for a client, in FIFO order, and calls [`FailoverClient::send`]. The request is built only after
+    /// the wait, so that waiting tasks use little memory.
     pub(super) async fn send(
         &self,
         build_request: impl FnOnce() -> RawRequest,

@@ -47,8 +47,8 @@ impl LoadProgress {
     }
 }
 
-/// Draws the progress bar on stderr, if it is a terminal, until the future is dropped. `total` is the
-/// expected number of buyer arrivals.
+/// Draws the progress bar until the future is dropped. Draws nothing unless stderr is a terminal. `total` is
+/// the expected number of buyer arrivals.
 pub(crate) async fn show_progress(total: u64, progress: &LoadProgress, outage: &LeaderOutage) -> Infallible {
     let bar = ProgressBar::new(total);
     let style = ProgressStyle::with_template("{bar:32} {pos}/{len} buyers  {msg}");

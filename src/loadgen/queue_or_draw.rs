@@ -23,8 +23,8 @@ pub(crate) struct QueueOrDrawStats {
     /// The buyers who joined the queue or entered the draw, by id.
     pub(crate) buyers: BTreeMap<String, EntrantRecord>,
     pub(crate) poll_count: u64,
-    /// The hash of the draw's entries and stock, as published by the cluster. It is recorded only if it was
-    /// seen before the random value that decides the draw was due.
+    /// The hash of the draw's entries and stock, as published by the cluster. The hash must be fixed before
+    /// the random value that decides the draw is known, so a hash that is first seen later is not recorded.
     pub(crate) commitment: Option<String>,
     /// Responses that a correct cluster does not give, such as reporting that a queued buyer has no place.
     pub(crate) violations: Vec<String>,
@@ -51,8 +51,8 @@ struct EntryResponse {
     reservation_id: Option<String>,
 }
 
-/// A buyer who goes through a queue or draw. Queues and draws belong to product groups, and the load
-/// generator's product id is also its group id.
+/// A buyer who goes through a queue or draw. Their URLs take a product group id. The load generator's product
+/// is its own group, so the product id is used there.
 ///
 /// The `buy_via_*` methods return `Some` only if the draw or the waitlist reserved units for the buyer.
 pub(crate) struct QueueOrDrawBuyer {

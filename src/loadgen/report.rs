@@ -192,7 +192,8 @@ impl fmt::Display for LoadReport {
         writeln!(f, "attempts   {} by {} buyers in {:.1} s", self.attempts, self.buyers, self.seconds)?;
         let (mean, peak) = (self.attempts_per_second, self.attempts_in_best_second);
         write!(f, "           {mean} per second in the {:.2} s of arrivals", self.arrival_seconds)?;
-        // The peak is counted per whole second, so it is too low if the arrival phase is short.
+        // Omit the peak if it is unreliable. It is counted per whole second, so it is too low if buyers
+        // arrive for only a short time.
         if self.arrival_seconds >= 1.0 && peak >= mean {
             write!(f, " (peak {peak})")?;
         }

@@ -25,8 +25,8 @@ impl RawRequest {
 /// Builds requests from the parts that are fixed for a workload.
 pub(super) struct RequestFactory {
     reservations_path: String,
-    /// The JSON prefix of every reservation request in a batch. It ends just before the number in the buyer's
-    /// id.
+    /// The JSON prefix of every reservation request in a batch. Buyer ids have the form `<prefix>-<number>`,
+    /// and this text ends just before the number.
     attempt_json_prefix: String,
     /// Header lines included in every request.
     shared_headers: String,

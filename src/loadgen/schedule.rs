@@ -18,7 +18,7 @@ use crate::output;
 
 /// How often the scheduler wakes to start the requests that are due.
 const TICK_INTERVAL: Duration = Duration::from_millis(1);
-/// A warning is printed if a request starts later than this, because the lag inflates the measured latencies.
+/// A warning is printed if a request starts more than this late, because lag inflates the measured latencies.
 const LAG_WARNING_MS: u64 = 50;
 
 #[derive(Clone, Debug)]
@@ -154,8 +154,8 @@ mod tests {
         address
     }
 
-    /// Sends attempts at twice the rate that the node can serve, so they queue in the client. Measuring from
-    /// the actual send would wrongly show 20 ms for each attempt.
+    /// Sends requests at twice the rate that the node can serve, so they queue in the client. The reported
+    /// latency must include that wait, and not just the node's 20 ms response time.
     #[tokio::test]
     async fn latency_includes_time_queued_before_send() {
         let workload = Workload {

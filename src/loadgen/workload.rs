@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::config::Secret;
 
-/// The usual value of [`Workload::think_time_max`]. A demo that is paced for viewers sets its own.
+/// The default for [`Workload::think_time_max`]. `flashsale demo` can raise it so that viewers can follow.
 pub(crate) const THINK_TIME_MAX: Duration = Duration::from_millis(60);
 
 /// The product under test and the behavior of its buyers.

@@ -14,8 +14,8 @@ const CLOSE_MARGIN: Duration = Duration::from_secs(600);
 
 /// A product that is on sale immediately, with the price, stock and limits of the original product.
 pub(super) struct ProductCopy {
-    /// The copy's id. Products whose ids match up to the first dot can share a per-buyer limit. This id is
-    /// random and has no dot, so the copy shares no limit with the original.
+    /// The copy's id. It is random and has no dot, so that the copy cannot share a per-buyer limit with the
+    /// original. Products can share such a limit if their ids match up to the first dot.
     pub(super) id: String,
     body: Value,
 }
@@ -44,8 +44,8 @@ impl ProductCopy {
             "lanes": original["lanes"],
             "hold_seconds": original["hold_seconds"],
             "closes_at": humantime::format_rfc3339_seconds(closes_at).to_string(),
-            // The copy is public. In the "external" mode only the merchant can confirm a payment, so a real
-            // buyer who finds the copy cannot pay for it.
+            // Real buyers can see the copy. Unless the test pays, use the "external" mode, in which only the
+            // merchant can confirm a payment, so that real buyers cannot pay for the copy.
             "payment": if will_pay { "provider" } else { "external" },
         });
         Ok(ProductCopy { id: format!("rehearsal-{}", uuid::Uuid::new_v4().simple()), body })

@@ -100,8 +100,8 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
         copy = ProductCopy::prepare(&api, &args.product, Duration::from_secs(args.duration), args.pay) => copy?,
         () = signals.recv() => return Err(Error::Interrupted),
     };
-    // Do not cancel this request on a signal: it could still take effect after the request that archives the
-    // copy.
+    // Let `create` finish even if a signal arrives. An abandoned request could still create the copy after
+    // the request below has tried to archive it, and the copy would stay on sale.
     let result = match copy.create(&api).await {
         Ok(()) => run_load_test(args, &copy.id, &api, &mut signals).await,
         Err(refused @ client::Error::Refused { status: 400..500, .. }) => return Err(refused.into()),

@@ -1,4 +1,4 @@
-//! The cluster audit: checks each replica's counts and payments, and that the replicas agree.
+//! The cluster audit. It checks each replica's stock counters and payments, and that the replicas agree.
 //!
 //! A product's stock can be split into lanes, one per shard. The audit's report merges a product's lanes into
 //! one row.
@@ -18,7 +18,7 @@ use engine::{ShardId, Stock};
 use gateway::backend_api::{AuditReport, PaymentAudit, PaymentCounts, ProductAudit, ReplicaHash, ShardAudit};
 use node::{AuditResult, ReplicaReport};
 
-/// The reports of a shard's reachable voters.
+/// The audit reports from those Raft voters of a shard that could be reached.
 struct ShardReports {
     shard: ShardId,
     voters: BTreeSet<u64>,

@@ -52,7 +52,7 @@ struct SiteVerifyResponse {
     hostname: Option<String>,
 }
 
-/// The time of the last log line of one kind.
+/// Allows at most one log line per [`LOG_INTERVAL`]. Stores the time of the last line.
 #[derive(Debug, Default)]
 struct LogLimiter(Mutex<Option<Instant>>);
 
@@ -69,7 +69,6 @@ impl LogLimiter {
 }
 
 impl CaptchaClient {
-    /// Creates a client for the configured endpoint.
     pub(super) fn open(
         config: &CaptchaConfig,
         proxy: Option<&Proxy>,
@@ -82,8 +81,8 @@ impl CaptchaClient {
         }))
     }
 
-    /// Builds the request. A token is single-use, but Turnstile repeats its verdict for a retry with the same
-    /// `idempotency_key`. Other services do not support that field.
+    /// Builds the verification request. A token is single-use, so the request includes `idempotency_key`:
+    /// Turnstile then gives a retry the same verdict. Other CAPTCHA services do not support that field.
     fn build_request(&self, token: &str, idempotency_key: Uuid) -> RequestBuilder {
         let mut form = form_urlencoded::Serializer::new(String::new());
         form.append_pair("secret", self.config.secret.expose()).append_pair("response", token);
@@ -121,7 +120,7 @@ impl CaptchaClient {
         let is_match = (action.is_none() || *action == response.action)
             && (hostnames.is_empty()
                 || hostnames.iter().any(|allowed| allowed.eq_ignore_ascii_case(hostname)));
-        // Logged because a mistake in these settings rejects every buyer.
+        // Log the mismatch, because a wrong action or hostname in the configuration rejects every buyer.
         if !is_match && self.mismatch_log_limiter.try_acquire() {
             warn!(
                 action = ?response.action,

@@ -100,8 +100,9 @@ impl ClusterAdmin for NodeClusterAdmin {
         to_shard_snapshot(shard, self.node.download_snapshot(ShardId(shard), deadline.into()).await)
     }
 
-    /// Takes simultaneous snapshots of the shards that share a product's stock, and returns the snapshots'
-    /// names. The caller must check that the snapshots agree on the stock transferred between the shards.
+    /// Takes simultaneous snapshots of the shards that share a product's stock. Returns each snapshot's name
+    /// in the field `capture`. These shards transfer stock to each other, so the caller must check that the
+    /// snapshots agree on the transfers.
     async fn take_consistent_cut(&self) -> Result<ConsistentCut, SnapshotExportError> {
         let snapshot_ids = self.node.take_consistent_cut().await.map_err(|error| {
             tracing::warn!(%error, "cannot take a cut across lanes");
@@ -172,10 +173,10 @@ impl ClusterAdmin for NodeClusterAdmin {
         if !self.was_ready.load(Ordering::Acquire) && !self.node.is_remote_cache_loaded() {
             return Err("this node is loading the products of the shards that it does not hold".into());
         }
-        // Just after a process pause, such as a VM suspend, new requests are timestamped with the start of
-        // the pause. A leader that was elected during the pause would reject them as too old, so the node is
-        // not ready yet. This applies only at startup, because an overloaded machine pauses often and must
-        // not stay unready.
+        // At startup, stay unready just after a process pause, such as a VM suspend. New requests are then
+        // backdated to the start of the pause, and a leader that was elected since could reject them as too
+        // old. Later pauses are ignored here, because an overloaded machine pauses often and would never be
+        // ready.
         if !self.was_ready.load(Ordering::Acquire) && self.node.was_recently_paused() {
             return Err("this node paused during startup and will be ready in a second".into());
         }

@@ -17,7 +17,7 @@ use raft::members::Members;
 /// most during an outage, when the layout may be unreadable.
 const LAYOUT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Returns the status as seen by `node`. `configured_http_addresses` has the HTTP address of each configured node.
+/// Returns the cluster status as seen by `node`.
 pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u64, String>) -> ClusterStatus {
     let config = node.config();
     let requests = (0..config.shard_count)
@@ -31,8 +31,9 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         .flat_map(|(_, reports)| reports.iter().map(|report| (report.node, report.pid)))
         .collect();
 
-    // List the nodes from both the layout and the Raft memberships. A node without replicas is only in the
-    // layout. A node that is still replacing another node is only in the memberships.
+    // List the nodes from both the layout and the Raft memberships, because each can lack some. The
+    // memberships lack nodes without replicas. The layout lacks a new node until it has finished replacing an
+    // old one.
     let layout_peers = layout
         .iter()
         .flat_map(|layout| &layout.nodes)

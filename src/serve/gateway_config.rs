@@ -1,4 +1,4 @@
-//! Maps the configuration file to the gateway's settings.
+//! Maps the configuration file to the HTTP gateway's settings.
 
 use std::sync::Arc;
 

@@ -79,8 +79,8 @@ impl Inventory for NodeInventory {
         deadline: Instant,
     ) -> Result<Result<ShardResponse, Refusal>, SubmitError> {
         let result = if matches!(query, Query::Order(..) | Query::Refund(_) | Query::Refunds { .. }) {
-            // Boxed to keep this function's future small. Reservation requests may call this function to
-            // query a product, so their futures contain it.
+            // Boxed to keep this function's future small. That future is embedded in the future of every
+            // reservation request, because such a request may query a product.
             Box::pin(self.node.request_with_archive(shard, ShardOp::Query(query), deadline.into())).await?
         } else {
             self.node.request(shard, ShardOp::Query(query), deadline.into()).await?
@@ -162,8 +162,8 @@ impl Inventory for NodeInventory {
             EventPosition::After(sequence) => sequence,
             EventPosition::Newest => {
                 let newest = self.node.applied_event_sequence(shard).await;
-                // A client that skips to the newest event learns of earlier changes by listing reservations
-                // and orders. Those lists are cached, so invalidate them to include every skipped change.
+                // A client that skips to the newest event then lists reservations and orders to catch up.
+                // Invalidate the cached lists, so that the client sees every change that it skipped.
                 self.list_cache.invalidate();
                 return Ok(EventPage { after: newest.map_err(read_error)?, events: Vec::new() });
             }

@@ -86,7 +86,8 @@ impl JwtKeyFetcher {
         if !self.issuers.contains(&issuer) {
             return Err(FetchError::UnexpectedIssuer(issuer));
         }
-        // A remote provider must not direct the node to a service on the node's own machine.
+        // Accept a loopback key URL only from a loopback identity provider. Otherwise a remote provider could
+        // direct this server's requests to services on the local machine.
         let keys_url =
             parse_key_url(&jwks_uri).filter(|keys_url| is_loopback_url(url) || !is_loopback_url(keys_url));
         keys_url.ok_or(FetchError::InsecureKeysUrl(jwks_uri))

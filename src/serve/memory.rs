@@ -17,9 +17,9 @@ use crate::config::StorageConfig;
 /// itself with the variable set.
 const PURGE_DELAY_VAR: &str = "MIMALLOC_PURGE_DELAY";
 const NEVER_PURGE: &str = "-1";
-/// One block size per mimalloc size class (small, medium, large, huge). Each class allocates from its own
-/// regions and fills the current one first. If only one size were prefaulted, a sale's first reservations
-/// would still allocate from untouched regions.
+/// One block size per mimalloc size class (small, medium, large, huge). Every class must be prefaulted,
+/// because each class allocates from its own memory regions. Otherwise a sale's first reservations would
+/// still allocate from untouched regions, as a class fills its current region first.
 const BLOCK_BYTES: [usize; 4] = [4 << 10, 32 << 10, 256 << 10, 2 << 20];
 /// Margin to subtract from `RLIMIT_AS` and `RLIMIT_DATA`. These limits count reserved address space, and
 /// mimalloc reserves this much at a time.
@@ -28,8 +28,9 @@ const ADDRESS_SPACE_HEADROOM_BYTES: u64 = 1 << 30;
 /// If the configuration file at `path` enables prefaulting, re-executes the process so that mimalloc never
 /// returns memory to the OS.
 ///
-/// Call this before consuming any input that can be read only once, such as a secret in a pipe. Configuration
-/// errors are ignored here and reported when the whole configuration is loaded.
+/// Call this before consuming any input that can be read only once, such as a secret in a pipe, because the
+/// new process reads its input again. Configuration errors are ignored here and reported when the whole
+/// configuration is loaded.
 pub(crate) fn reexec_if_prefault_enabled(path: &Path) {
     let is_enabled =
         || path.is_file() && StorageConfig::load(path).is_ok_and(|storage| storage.prefault_bytes > 0);

@@ -97,9 +97,9 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     let certificates = NodeCertificates::open(config, id).map_err(config::Error::from)?;
     let listeners = Listeners::bind(settings, config.nodes.len() == 1).await?;
     let memory_limit = memory::effective_limit(config.limits.memory_bytes);
-    // Prefaulting touches memory in advance. Do it after binding the ports, so that a second process for the
-    // same node fails before it takes memory from the running one. Do it before the node loads its stored
-    // state, because loading uses that memory.
+    // Prefaulting touches memory in advance, to avoid page faults later. It runs after the ports are bound:
+    // if this node is already running, the new process then fails before it takes any memory. It runs before
+    // the stored state is loaded, so that loading can use the prefaulted memory.
     tokio::select! {
         () = memory::prefault(config.storage.prefault_bytes, memory_limit) => {}
         () = &mut stop => return Ok(()),
@@ -131,7 +131,7 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     )
     .await
     .map_err(|cause| Error::Node { node: id, cause })?;
-    // Disable huge pages only after the state is loaded, because they avoid most page faults during loading.
+    // Huge pages avoid most page faults while the stored state loads, so they stay enabled until here.
     memory::disable_huge_pages();
     let node = Arc::new(node);
     let (list_cache, list_worker) = ListCache::start(&node);

@@ -38,7 +38,8 @@ impl Drop for HttpWorkerThreads {
     fn drop(&mut self) {
         self.stop.cancel();
         for thread in self.threads.drain(..) {
-            // A panic on a worker thread has already aborted the process.
+            // Ignore the result: it cannot be an error, because a panic on a worker thread aborts the
+            // process.
             let _result = thread.join();
         }
     }
@@ -46,10 +47,11 @@ impl Drop for HttpWorkerThreads {
 
 /// Installs a hook that aborts the process on any panic outside a tokio task.
 ///
-/// A panic inside a task needs no hook, because each kind of task has its own handling: an HTTP handler
-/// returns an error response, a critical task such as a shard actor exits the process, the indexes for list
-/// queries are rebuilt, and a connection is reopened. A panic elsewhere, such as on the Raft log's writer
-/// thread, would leave a partly working node that its peers still count towards a quorum.
+/// Such a panic, for example on the Raft log's writer thread, would leave a partly working node that its
+/// peers still count towards a quorum.
+///
+/// Panics inside tasks are already handled. An HTTP handler returns an error response, and a critical task
+/// such as a shard actor exits the process. Other tasks rebuild their index or reopen their connection.
 pub(super) fn install_abort_hook() {
     let previous_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

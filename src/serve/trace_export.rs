@@ -17,8 +17,8 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 /// Exports spans in batches from a dedicated thread. Spans are dropped if the collector is slow or down.
 pub(super) struct TraceExporter(SdkTracerProvider);
 
-/// Builds a blocking client for plain HTTP. The client has no root certificates and ignores the proxy
-/// environment variables. It is built on another thread, because reqwest forbids that inside a runtime.
+/// Builds a blocking client for plain HTTP, without root certificates or proxies. The client is built on
+/// another thread, because reqwest forbids building a blocking client inside an async runtime.
 fn http_client() -> reqwest::blocking::Client {
     let build = || {
         reqwest::blocking::ClientBuilder::from(outbound_http::base_client_builder(outbound_http::tls_config(

@@ -1,6 +1,6 @@
 //! Gives the HTTP gateway access to this node's waiting rooms and lottery draws. The gateway can read their
-//! state, fetch the proof of a draw, and check a signature of the public randomness beacon that decides
-//! draws.
+//! state and fetch the proof with which anyone can verify a draw. It can also check a signature of the public
+//! randomness beacon that decides draws.
 
 use std::sync::Arc;
 

@@ -13,8 +13,8 @@ use crate::config::Secret;
 pub(crate) const DEFAULT_NODE_COUNT: u64 = 3;
 pub(super) const NODE_COUNT_MAX: u64 = 32;
 
-/// The files that `up` writes, besides [`managed_dirs`] and the nodes' logs. `up` never deletes anything
-/// else.
+/// The files that `up` writes, besides [`managed_dirs`] and the nodes' logs. `up` deletes only these files,
+/// directories and logs.
 const MANAGED_FILES: [&str; 12] = [
     "cluster.toml",
     "admin.token",
@@ -98,7 +98,8 @@ impl ClusterDir {
     fn stored_cluster_size(&self) -> Option<(u64, u16)> {
         let highest_node_id =
             (1..=NODE_COUNT_MAX).rfind(|node| self.file_path(&format!("node-{node}")).exists())?;
-        // The previous run may have stopped before every node had created its directory.
+        // Also count the nodes in the configuration file, because the previous run may have stopped before
+        // every node had created its directory.
         let text = std::fs::read_to_string(self.config_path()).unwrap_or_default();
         let config: toml::Table = text.parse().unwrap_or_default();
         let configured_node_count = config.get("node").and_then(toml::Value::as_array).map_or(0, Vec::len);
@@ -193,7 +194,7 @@ fn check_created_by_up(path: &Path) -> Result<(), Error> {
         .and_then(|dir| dir.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect())
         .map_err(Error::file(path))?;
     let unknown = names.iter().find(|name| !managed_entries().any(|known| known == name.as_str()));
-    // `up` always creates the lock file, so any other file without it belongs to someone else.
+    // `up` always creates the lock file. If a non-empty directory has none, `up` did not create its files.
     let unmanaged = names.first().filter(|_| !names.iter().any(|name| name == LOCK_FILE));
     match unknown.or(unmanaged) {
         Some(entry) => Err(Error::UnmanagedDirectory { path: path.to_owned(), entry: entry.clone() }),

@@ -1,4 +1,4 @@
-//! A node running as a child process.
+//! Runs one node of a local cluster as a child process.
 
 use std::fs::OpenOptions;
 use std::net::SocketAddr;
@@ -18,7 +18,7 @@ pub(crate) struct NodeProcess {
     pub(crate) log_path: PathBuf,
     uses_tls: bool,
     child: Child,
-    /// The node's stdin. The `--leashed` flag makes the node stop when its stdin is closed.
+    /// Keeps the node's stdin open. The node runs with `--leashed`, so it stops when its stdin is closed.
     _stdin: Option<ChildStdin>,
 }
 
@@ -76,7 +76,7 @@ impl NodeProcess {
 
     pub(crate) fn send_signal(&self, signal: Signal) {
         let pid = self.child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
-        // The process may have exited already.
+        // Ignore errors, because the process may have exited already.
         let _ = pid.map(|pid| kill_process(pid, signal));
     }
 }

@@ -96,7 +96,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     result
 }
 
-/// Waits until the cluster is ready, then reports nodes that exit until none is left.
+/// Waits until the cluster is ready, and then reports each node that exits. Returns once no node is left.
 async fn supervise(cluster: &mut LocalCluster, replica_count: u16, as_json: bool) -> Result<(), Error> {
     cluster.wait_ready().await?;
     create_sample_product(cluster).await?;

@@ -19,8 +19,8 @@ use futures_util::future::join_all;
 use serde_json::json;
 
 const STOCK: u64 = 1_000_000;
-/// Ids of the nodes that can be added. Ids are never reused, so a long run starts a new cluster when it has
-/// used them all.
+/// Ids of the nodes that can be added. A cluster never reuses an id, so a long run starts a new cluster after
+/// the last of these ids.
 const SPARE_NODE_IDS: &[u64] = &[4, 5, 6, 7, 8, 9, 10, 11, 12];
 const NODES_MIN: usize = 3;
 const NODES_MAX: usize = 6;

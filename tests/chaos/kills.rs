@@ -11,13 +11,12 @@ use cluster::{
     LoadProfile, Product, TestRng, by_test_run_length, count_ambiguous, count_granted, env_number,
 };
 
-/// Units per product.
 const UNITS_PER_PRODUCT: u64 = 60;
 /// Number of kills between invariant checks.
 const KILLS_PER_ROUND: u64 = 5;
 /// Number of kills in a long test run. `FLASHSALE_KILLS` overrides it.
 const DEFAULT_KILLS: u64 = 10;
-/// Number of kills in a short test run. If none has interrupted a request, the run continues up to
+/// Number of kills in a short test run. If no kill has interrupted a request by then, the run continues up to
 /// `DEFAULT_KILLS`.
 const SHORT_RUN_KILLS: u64 = 3;
 

@@ -1,8 +1,8 @@
 //! Fault-injection tests on clusters of real processes under load. They cover node, network, disk, clock and
 //! payment provider faults.
 //!
-//! The tests share one binary so that they run in parallel. `tests/cluster/src/machine_share.rs` limits how many
-//! clusters run at once. Tests that repeat a fault or run for a set time are shortened unless
+//! The tests share one binary so that they run in parallel. `tests/cluster/src/machine_share.rs` limits how
+//! many clusters run at once. Tests that repeat a fault or run for a set time are shortened unless
 //! `FLASHSALE_FULL=1` is set.
 
 mod fair_access;

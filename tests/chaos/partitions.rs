@@ -93,7 +93,7 @@ async fn invariants_hold_under_delay_loss_and_resets() {
         sale.cluster.set_all_links(link_state);
         sale.wait_for_progress().await;
         sale.wait_for_progress().await;
-        // The 40 reservations awaited above may have met no random fault, so also wait for the faults.
+        // Faults are random, so the waits above may have ended before any fault was injected.
         let has_enough_faults = || async {
             let (delayed, resets) = sale.cluster.link_fault_counts();
             delayed >= delayed_min && resets >= resets_min
@@ -208,8 +208,8 @@ impl NetworkFaultFixture {
         let cluster = Cluster::start_with_proxies(settings).await;
         let probe = AvailabilityProbe::start(&cluster).await;
         // The short timeout makes buyers retry elsewhere when a node is isolated. Buyers never cancel, so
-        // stock only falls. The final check relies on that to verify the order in which reservations were
-        // granted.
+        // stock only falls. The final check can therefore require that no request is granted if it starts
+        // after a `sold_out` response.
         let timeout = Duration::from_millis(700);
         let pause = Duration::from_millis(100);
         let slow_profile = LoadProfile { buyer_count: 8, timeout, pause, ..LoadProfile::default() };

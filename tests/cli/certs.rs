@@ -183,7 +183,7 @@ fn compose_secrets_and_config_are_valid() {
     let config = std::fs::read_to_string(source.join("cluster.toml")).expect("read config file");
     let file = dir.path().join("cluster.toml");
     std::fs::write(&file, config.replace("/run/secrets", "secrets")).expect("write file");
-    // The script creates the secrets in its own directory. A symlink makes it use the temporary one.
+    // The script creates the secrets in its own directory, so run it through a symlink in the temporary one.
     let script = dir.path().join("create-secrets");
     std::os::unix::fs::symlink(source.join("create-secrets"), &script).expect("link script");
     let binary_dir = std::path::Path::new(env!("CARGO_BIN_EXE_flashsale")).with_file_name("");

@@ -69,8 +69,8 @@ fn demo_with_portable_platform_code_survives_a_leader_kill() {
 async fn watch_flag_sells_gradually_and_web_console_survives_a_leader_kill() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
     command.args(["demo", "--watch=5s", "--stock", "40", "--buyers", "200", "--json"]).env_clear();
-    // A failed assertion kills the demo before it can delete its data, so the test owns the temporary
-    // directory.
+    // The test owns the demo's temporary directory, because a failed assertion kills the demo before the demo
+    // can delete its data.
     let directory = tempfile::tempdir().expect("create temp dir");
     command.env("TMPDIR", directory.path()).env("FLASHSALE__STORAGE__SEGMENT_BYTES", "1048576");
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);

@@ -84,7 +84,8 @@ async fn rehearsal_with_payments_sells_out_and_passes_audit() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rehearsal_works_with_a_separate_admin_listener() {
     let mut cluster = Cluster::prepare(ClusterSettings::light_load());
-    // Move the admin listeners to the ports that `cluster` sends its requests to. Buyers use other ports.
+    // The test's `cluster` client needs the admin API, so put each node's admin listener on the node's usual
+    // HTTP port. Move the listener for buyers to a spare port.
     let urls = NODE_IDS.map(|node| format!("http://{}", cluster.ports.http(node + 3))).join(" ");
     for node in NODE_IDS {
         let (admin, http) = (cluster.ports.http(node).to_string(), cluster.ports.http(node + 3).to_string());

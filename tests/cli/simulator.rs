@@ -1,4 +1,4 @@
-//! Tests the `flashsale simulator` process, which simulates Stripe, and its clock.
+//! Tests the `flashsale simulator` process (a simulated Stripe), including the simulator's clock.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;

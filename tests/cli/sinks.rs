@@ -39,7 +39,7 @@ async fn sink_replay_changes_the_lag_that_sink_status_shows() {
         let sinks = status["sinks"].as_array().expect("JSON array");
         sinks.iter().find(|sink| sink["name"] == "shop").expect("the webhook")["lag_events"].clone()
     };
-    // A replay succeeds once every shard has registered the webhook.
+    // Retry, because a replay fails until every shard has registered the webhook.
     wait_until("a replay succeeds", TIMEOUT, || async {
         run_cli("sink replay shop --from now").await.status == 0
     })

@@ -87,8 +87,8 @@ impl UpProcess {
 
 impl Drop for UpProcess {
     fn drop(&mut self) {
-        // The nodes exit when `up` does, because their stdin closes. A suspended node does not notice that,
-        // so the nodes are killed too.
+        // Kill the nodes too. A node normally exits when `up` does, because the node's stdin closes, but a
+        // suspended node does not notice that.
         let _ = self.child.kill();
         let _ = self.child.wait();
         for &node in &self.node_pids {

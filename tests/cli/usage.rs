@@ -185,7 +185,7 @@ fn up_command_rejects_directory_with_unrelated_files() {
 #[test]
 fn up_command_reports_port_in_use() {
     let dir = tempfile::tempdir().expect("create temp dir");
-    // `--http-port` accepts at most 63535, and macOS assigns higher ports too.
+    // Bind until the port is at most 63535, the limit of `--http-port`. macOS can assign higher ports.
     let (_listener, port) = (0..10_000)
         .map(|_| TcpListener::bind("127.0.0.1:0").expect("bind a free port"))
         .find_map(|listener| {

@@ -32,8 +32,8 @@ pub(crate) fn write_jsonl(name: &str, values: &[impl Serialize]) {
     write(name, lines.collect::<String>());
 }
 
-/// Stores the directory `root/name` as a fixture. Also writes a list of its entries, because git omits empty
-/// directories.
+/// Stores the directory `root/name` as a fixture. Git omits empty directories, so this also writes a list of
+/// all entries, from which [`unpack_directory`] recreates them.
 pub(crate) fn pack_directory(root: &Path, name: &str) {
     let (mut pending, mut index) = (vec![name.to_owned()], Vec::new());
     while let Some(name) = pending.pop() {

@@ -6,7 +6,7 @@ mod openapi;
 mod public_names;
 mod recorded_call;
 mod released_data;
-// Not a compatibility test. It is here to reuse `cli`, and because another test binary would add link time.
+// Not a compatibility test. It is here to reuse the CLI runner, and to avoid linking another test binary.
 mod orders;
 mod sale;
 mod upgrade;

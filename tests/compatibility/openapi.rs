@@ -27,7 +27,8 @@ fn released_document() -> Value {
     serde_json::from_str(&fixture::read("openapi.json")).expect("valid JSON")
 }
 
-/// Flattens a document to facts: lines such as `get /v1/orders 200 application/json.data[].id: "string"`.
+/// Flattens a document to a set of lines, called facts. An example is `get /v1/orders 200
+/// application/json.data[].id: "string"`.
 fn flatten_document(document: &Value) -> BTreeSet<String> {
     let mut flattener = DocumentFlattener { document, facts: BTreeSet::new() };
     for (path, operations) in object_members(&document["paths"]) {

@@ -234,8 +234,9 @@ async fn an_export_is_complete_or_fails() {
     assert_fails(&export_while_killing(&mut cluster, &[2, 3]).await, 1, "the export is incomplete");
 }
 
-/// Kills `nodes` during an export. The first page of orders is larger than the buffer of the stdout pipe,
-/// which is drained only after the kill. The export therefore cannot request the second page before then.
+/// Kills `nodes` after an export has fetched its first page of orders, and before it requests the second. The
+/// export blocks between the two, because the first page overfills its stdout pipe and this function drains
+/// the pipe only after the kill.
 async fn export_while_killing(cluster: &mut Cluster, nodes: &[u64]) -> Output {
     let mut export = cli_command(cluster, "order export");
     let mut child = export.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the binary runs");

@@ -70,7 +70,8 @@ async fn collect_public_names(metrics_reference: &str) -> (PublicNames, Value) {
     let document = record_get(&cluster.api, 1, "/openapi.json").await.response;
     cluster.kill(&NODE_IDS);
     names.add_ready_line_fields(&cluster, "simulator", "--port 0 --virtual-clock").await;
-    // `--port` is a hidden alias that `add_flags` cannot find in the help, so check it by using it here.
+    // `--port` is a hidden alias in `up`, so `add_flags` cannot find it in the help. Using it here checks
+    // that it still exists.
     names.add_ready_line_fields(&cluster, "up", "--port 0").await;
     (names, document)
 }
@@ -128,7 +129,8 @@ impl PublicNames {
             ("product adjust", "cap --delta -1 --reason damaged"),
             ("product pause", "cap"),
             ("product resume", "cap"),
-            // This also covers the `demo` command, which prints the same JSON report as `rehearse`.
+            // The `demo` command needs no entry, because it prints the same JSON report as `rehearse`, the
+            // load test for a product.
             ("rehearse", "--product cap --rate 10 --duration 1"),
             ("product archive", "cap"),
             ("order list", &format!("--product {}", json_str(&order["product_id"]))),
@@ -205,8 +207,9 @@ impl PublicNames {
         }
     }
 
-    /// Adds the metric label values that `reference` (docs/metrics.md) documents, because one run produces
-    /// only some of them. The tests in `tests/e2e/metrics` check that document against the real metrics.
+    /// Adds the metric label values that `reference` (docs/metrics.md) lists. A running cluster would show
+    /// only some of the values. The tests in `tests/e2e/metrics` check that document against the real
+    /// metrics.
     fn add_label_values(&mut self, reference: &str) {
         for row in reference.lines().filter_map(|line| line.strip_prefix("| `")) {
             let [metric, _, labels, ..] = row.split(" | ").collect::<Vec<_>>()[..] else { continue };

@@ -131,8 +131,8 @@ async fn record() {
     receiver.refuse_deliveries();
     cli::run_cli(&cluster, "backup --out backup").await;
     fixture::pack_directory(&cluster.file_path(""), "backup");
-    // A restored cluster keeps the events but rejects the original cluster's pagination cursors for them. So
-    // record only the first page of events, without its cursor.
+    // Record only the first page of events, without its cursor. A restored cluster keeps the events, but
+    // rejects the original cluster's event cursors.
     let mut reads = record_all_reads(&api).await;
     reads.retain(|read| !read.path.starts_with("/v1/events"));
     let mut events = record_get(&api, 1, "/v1/events?limit=100").await;

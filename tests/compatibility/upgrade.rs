@@ -216,8 +216,8 @@ fn requests_with_new_values() -> [(ApiRequest, Value); 3] {
 }
 
 /// Returns requests to routes that the released build lacks, each with a part of its expected response. The
-/// test also sends them before the upgrade is complete, when they must be refused. The first response expects
-/// an empty queue, which shows that the refused join requests had no effect.
+/// test also sends these requests during the upgrade, when they must be refused. The first request must later
+/// find an empty queue, which shows that the refused requests to join it had no effect.
 fn requests_to_new_routes() -> [(ApiRequest, Value); 2] {
     let queue = json!({"mode": "queue", "max_active": 1, "paused": true});
     let set_mode = ApiRequest::new(Method::PUT, "/v1/groups/plain/access").body(queue);
@@ -228,8 +228,8 @@ fn requests_to_new_routes() -> [(ApiRequest, Value); 2] {
     ]
 }
 
-/// Polls the nodes for events in turn. Shares one cursor among them, so that each build must accept the
-/// cursors of the other build.
+/// Polls the nodes for events in turn. All polls share one cursor, so each build must accept the cursors of
+/// the other build.
 async fn poll_events_until_stopped(api: Api, mut cursor: Option<String>, stop: StopSignal) -> Vec<Value> {
     let (mut events, mut interval) = (Vec::new(), tokio::time::interval(Duration::from_millis(50)));
     for node in NODE_IDS.into_iter().cycle() {
@@ -273,7 +273,8 @@ pub(crate) async fn wait_for_state_machine_upgrade(cluster: &Cluster) {
     }
 }
 
-/// Makes `nodes` write a snapshot of each shard and compact their logs, by downloading the snapshots.
+/// Downloads a snapshot of each shard from `nodes`. This makes the nodes write snapshots and compact their
+/// logs.
 pub(crate) async fn take_snapshots(cluster: &Cluster, nodes: &[u64]) {
     for &node in nodes {
         for shard in SHARD_IDS {

@@ -83,8 +83,9 @@ async fn changes_are_streamed_by_every_node() {
         stock.wait_for("held", 1).await;
     }
 
-    // A graceful shutdown ends the node's streams cleanly, and browsers resume them on another node. The last
-    // event id is a ticket (a signed access token), which works even if the ticket in the URL has expired.
+    // A graceful shutdown ends the node's streams cleanly, and browsers resume them on another node. Both the
+    // stream's URL and the last event id carry a ticket (a signed access token). The ticket in the event id
+    // lets the browser resume even if the ticket in the URL has expired.
     let (mut stream, ticket) = reservation_streams.remove(2);
     assert!(cluster.stop(3).await.success());
     assert!(stream.next().await.is_none());

@@ -75,8 +75,8 @@ async fn receive_webhook(
     }
     let summarize = |event: &Value| {
         let id: EventId = event["id"].as_str().expect("an id").parse().expect("an event id");
-        // The "random" bits of an event id hold the event's sequence number, below two constant top bits. The
-        // shifts clear those two bits.
+        // `random_bits()` of an event id is not random: it is the event's sequence number plus two constant
+        // top bits. The shifts clear those two bits.
         (id.random_bits() << 2 >> 2, event["data"]["id"].as_str().expect("an id").to_owned())
     };
     state.deliveries.push(Delivery {
@@ -195,8 +195,9 @@ async fn replay_repeats_events_with_new_delivery_ids() {
 
 #[tokio::test]
 async fn every_order_of_a_large_sale_arrives_after_an_outage_and_a_failover() {
-    // Both the short and the full run emit over 32 MiB of events. That is more than version 1 of the state
-    // machine kept in memory for a shard, so the test shows that this limit no longer applies.
+    // The test must emit over 32 MiB of events, which was the most that version 1 of the state machine kept
+    // for a shard. This shows that the limit no longer applies. A short test run uses few large events, and a
+    // full run uses many small ones.
     let (order_count, metadata_key_count) = by_test_run_length((800, 30), (200_000, 0));
     let (mut cluster, receiver) =
         start_with_webhook(ClusterSettings::default(), "events = [\"order\"]").await;

@@ -1,4 +1,4 @@
-//! Overloads a cluster with ten times as many buyers as in a first phase of normal load (the baseline). Each
+//! Runs a cluster under normal load (the baseline), and then overloads it with ten times as many buyers. Each
 //! node then gets about three times its limit of in-flight requests. There must be no Raft elections,
 //! admitted requests must be served in time, operator requests must succeed, and memory must stay bounded.
 //!

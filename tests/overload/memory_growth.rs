@@ -13,8 +13,8 @@ const PREFAULT_BYTES: u64 = 256 << 20;
 /// part of the prefaulted memory.
 const HOLD_COUNT: u64 = 30_000;
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// Length of the warm-up. By default, the allocator returns free memory to the OS after one second. The
-/// warm-up is longer, so the test fails if the prefaulted memory is returned.
+/// The warm-up lasts long enough to test that the node keeps its prefaulted memory. By default, the allocator
+/// would return that unused memory to the OS after one second.
 const WARM_UP: Duration = Duration::from_secs(2);
 /// Length of each round of load, short enough that a fast machine does not overshoot `HOLD_COUNT` by much.
 const LOAD_ROUND_DURATION: Duration = Duration::from_millis(200);

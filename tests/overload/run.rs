@@ -15,7 +15,7 @@ use crate::stats::LoadStats;
 
 /// The ratio of overload buyers to baseline buyers.
 const OVERLOAD_FACTOR: usize = 10;
-/// Memory growth allowed for each granted reservation, including its buyer, idempotency key, events and list
+/// Memory growth allowed for each granted reservation, including its buyer, idempotency key, events and index
 /// entries.
 const BYTES_PER_GRANT: u64 = 1 << 10;
 /// Additional memory growth allowed for connection buffers and bounded queues.
@@ -24,11 +24,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const STATUS_LATENCY_MAX: Duration = Duration::from_secs(4);
 /// The fraction of peak goodput that must remain under overload in the alternating rounds.
 const GOODPUT_RATIO_MIN: f64 = 0.8;
-/// Like `GOODPUT_RATIO_MIN`, for phases that are far apart in time. It is lower, because the machine's speed
-/// drifts.
+/// Like `GOODPUT_RATIO_MIN`, but compares phases that are far apart in time. The minimum is lower, because
+/// the machine's speed drifts between those phases.
 const SUSTAINED_GOODPUT_RATIO_MIN: f64 = 0.6;
-/// A baseline round is kept short, so that the `Retry-After` delay that a node raised under overload does not
-/// decay before the next overload round.
+/// Length of a baseline round. A node raises its `Retry-After` delay under overload, and lowers it
+/// afterwards. The round is short, so that the delay is still high when the next overload round starts.
 const BASELINE_ROUND_DURATION: Duration = Duration::from_millis(500);
 /// Length of an overload round: long enough to serve all buyers about a dozen times.
 const OVERLOAD_ROUND_DURATION: Duration = Duration::from_millis(1_500);
@@ -38,8 +38,8 @@ const P99_LATENCY_MAX: Duration = Duration::from_secs(4);
 pub(crate) struct OverloadPlan {
     /// The number of buyers at baseline.
     pub(crate) baseline_buyer_count: usize,
-    /// The `[limits]` section of the nodes' configuration. It should limit each node to `baseline_buyers`
-    /// requests in flight.
+    /// The `[limits]` section of the nodes' configuration. It should limit each node to
+    /// `baseline_buyer_count` requests in flight.
     pub(crate) limits_toml: &'static str,
     /// Length of the baseline phase.
     pub(crate) baseline_duration: Duration,
@@ -77,7 +77,7 @@ impl OverloadRun {
         let mut overload_pool = BuyerPool::new(&addresses, OVERLOAD_FACTOR * baseline_buyer_count);
         let mut overload = overload_pool.run_for(plan.overload_duration).await;
         if !is_full_test_run() && overload.shed_count <= shed_count_min(baseline_buyer_count) {
-            // A short phase may not have reached every buyer yet.
+            // Extend the phase, because in a short test run some buyers may not have had a response yet.
             overload += overload_pool.run_for(plan.overload_duration).await;
         }
         let round_totals = run_alternating_rounds(

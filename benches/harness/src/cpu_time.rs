@@ -9,7 +9,7 @@ use procfs::process::Process;
 const IDLE_WINDOW: Duration = Duration::from_millis(60);
 const IDLE_WINDOWS_MAX: usize = 100;
 
-/// CPU time in nanoseconds per thread group.
+/// CPU time in nanoseconds for each group of threads with the same purpose.
 pub type CpuTimes = BTreeMap<&'static str, u64>;
 
 /// Returns a process's CPU time so far. The time of threads that have exited is added to the group `"rest"`,

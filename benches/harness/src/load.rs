@@ -24,8 +24,8 @@ pub const STATUS_REFUSED: u16 = 409;
 /// the tokens are used up and the run ends early.
 const JWTS_PER_MILLISECOND: u128 = 25;
 
-/// Clients whose connections stay open across runs, so that connection setup and teardown are measured only
-/// if the workload reconnects.
+/// HTTP clients whose connections stay open across runs. A run therefore includes the cost of opening and
+/// closing connections only if the workload reconnects for each request.
 pub struct HttpClients {
     clients: Vec<Client>,
     workload: Workload,
@@ -72,9 +72,9 @@ impl HttpClients {
         HttpClients { clients, workload: workload.clone(), runtime }
     }
 
-    /// Counts the reservation results in each client's latest response; a batch response has several. Returns
-    /// how many had `status`, and how many did not. Use it for the request that each client sends when it
-    /// connects, because no run counts that request.
+    /// Returns how many results in the clients' latest responses had `status`, and how many did not. A batch
+    /// response contains several results. Use this to count the request that each client sends when it
+    /// connects, because no load run counts that request.
     pub fn count_last_responses(&self, status: u16) -> (u64, u64) {
         let counter = StatusCounter::new(&self.workload, status);
         let counts = self.clients.iter().map(|client| counter.count(&client.response));
@@ -94,8 +94,8 @@ impl HttpClients {
         self.run_load(duration, expected_status, None)
     }
 
-    /// Sends `rate` requests per second for `duration`, expecting one in 1,000 to be granted and the rest
-    /// refused.
+    /// Sends `rate` reservation requests per second for `duration`. One in 1,000 is for [`IN_STOCK_PRODUCT`]
+    /// and should be granted. The rest should be refused.
     ///
     /// Latency counts from each request's scheduled time and is accurate to a millisecond.
     pub fn run_open_loop(&mut self, duration: Duration, rate: f64) -> LoadResult {

@@ -77,7 +77,8 @@ pub fn min_median_max<R>(rounds: &[R], metric: impl Fn(&R) -> f64) -> [f64; 3] {
 
 /// Returns the minimum, median and maximum of the ratios between `metric` in `rounds` and in `baseline`.
 ///
-/// Each round is compared with the baseline round of the same index, because the machine's speed drifts.
+/// The machine's speed drifts, so each round is compared only with the baseline round of the same index,
+/// which ran at about the same time.
 pub fn ratio_min_median_max<R>(rounds: &[R], baseline: &[R], metric: impl Fn(&R) -> f64) -> [f64; 3] {
     let pairs: Vec<_> = rounds.iter().zip(baseline).collect();
     min_median_max(&pairs, |(round, baseline)| metric(round) / metric(baseline))

@@ -56,7 +56,7 @@ pub struct AnalysisOptions {
     /// Path to another flashsale binary to compare with.
     #[arg(long, value_name = "PATH")]
     pub against: Option<PathBuf>,
-    /// Run an extra round under `perf` and report CPU time by stage and by function.
+    /// Run an extra round under `perf` and report CPU time by request processing stage and by function.
     #[arg(long)]
     stages: bool,
 }

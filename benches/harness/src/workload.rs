@@ -64,7 +64,8 @@ impl RequestTemplate {
             headers += &format!("authorization: Bearer {token}\r\n");
         }
         if workload.reconnects {
-            // The server then closes first, so the client does not run out of ports in TIME_WAIT.
+            // Make the server close the connection first. Otherwise the client's ports would stay in
+            // TIME_WAIT, and the client would run out of ports.
             headers += "connection: close\r\n";
         }
         let (path, body) = if let Some(size) = workload.batch_size {

@@ -4,8 +4,8 @@ use super::{HEADER_SEARCH_ROWS, SheetBuilder};
 use crate::row::{CellKind, Sheet};
 use crate::{Error, SizeLimits};
 
-/// Parses `text` with each separator in turn. Returns the first result whose header row matches a supported
-/// product file layout.
+/// Parses `text` with each separator in turn. Returns the first result that has the header row of a supported
+/// product import file.
 pub(super) fn read_sheet(text: &str, limits: SizeLimits) -> Result<Sheet, Error> {
     let text = unify_line_breaks(text);
     for separator in *b",;\t|" {
@@ -74,7 +74,7 @@ fn parse(bytes: &[u8], separator: u8, limits: SizeLimits) -> Result<Option<Sheet
 
 /// Works around three limitations of the `csv` crate:
 ///
-/// - It does not recognize an opening quote after spaces, which files from the Vendure shop system have.
+/// - It does not recognize an opening quote after spaces. The Vendure shop system uses such quotes.
 /// - It skips empty lines, which shifts row numbers.
 /// - It lets an unclosed quote consume the following rows.
 ///

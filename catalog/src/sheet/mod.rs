@@ -103,7 +103,7 @@ impl SheetBuilder {
 }
 
 /// Decodes `bytes` as text, and also returns the name of the encoding. A byte order mark decides the encoding
-/// if there is one. Otherwise `label` names the encoding. Without either, the encoding is guessed.
+/// if there is one. Otherwise `encoding_label` names the encoding. Without either, the encoding is guessed.
 pub(crate) fn decode_text<'a>(
     bytes: &'a [u8],
     encoding_label: Option<&str>,

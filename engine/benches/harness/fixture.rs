@@ -22,7 +22,6 @@ pub(crate) enum BuyerMix {
     Existing(u64),
 }
 
-/// A shard, the results of its last batch, and the next reservation number.
 pub(crate) struct ShardFixture {
     pub(crate) shard: Shard,
     pub(crate) now: UnixMillis,
@@ -151,7 +150,7 @@ impl ShardFixture {
         self.apply_expecting_success(&batch)
     }
 
-    /// Reserves one unit per new buyer until the fixture has built `total_count` reservation requests in total.
+    /// Reserves one unit per new buyer, until the fixture has built `total_count` reservation requests.
     pub(crate) fn fill_with_holds(&mut self, total_count: u64, with_keys: bool) {
         while self.next_reservation_number < total_count {
             self.reserve(

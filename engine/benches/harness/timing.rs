@@ -1,4 +1,4 @@
-//! Wall time and thread CPU time. On a shared machine only CPU time is reliable.
+//! Measures wall time and thread CPU time. On a shared machine, only CPU time is reliable.
 
 use std::iter::Sum;
 use std::ops::Add;

@@ -1,4 +1,4 @@
-//! Fuzzes the snapshot loader.
+//! Fuzzes the loading of a shard from a snapshot.
 
 #![no_main]
 

@@ -36,9 +36,9 @@ pub enum Error {
 /// The default value encodes as no bytes, so a struct that leaves the field at its default keeps its released
 /// encoding and hash. Any other value encodes as the byte 0xFF followed by the value.
 ///
-/// The field that follows an `Extension` must never encode with 0xFF as its first byte. It can be a string,
-/// an `Option`, an enum, a `bool` or an integer wider than a byte. It must not be a UUID or another
-/// `Extension`.
+/// The decoder detects the field by that byte, so the next field's encoding must never start with 0xFF. The
+/// next field can be a string, an `Option`, an enum, a `bool` or an integer wider than a byte. It must not be
+/// a UUID or another `Extension`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Extension<T>(pub T);
 
@@ -141,8 +141,8 @@ pub fn decode_without_format_byte<T: Decode<()>>(bytes: &[u8]) -> Result<T, Erro
 /// Decodes with an allocation limit, so that a short input that declares a billion items fails early.
 ///
 /// bincode's limit is a const parameter, so each range of input lengths has its own configuration. The limit
-/// is 32 times the longest input in the range, because a value can take that much more space in memory than
-/// encoded. The last range has no upper bound, so its limit is based on 16 MiB, which no real input reaches.
+/// is 32 times the longest input in the range, because a decoded value can be 32 times as large as its
+/// encoding. The last range has no upper bound, so its limit assumes 16 MiB, which no real input reaches.
 fn decode_with_allocation_limit<T: Decode<()>>(bytes: &[u8]) -> Result<(T, usize), Error> {
     let decoded = match bytes.len() {
         0..0x400 => bincode::decode_from_slice(bytes, config_with_limit::<0x8000>()),

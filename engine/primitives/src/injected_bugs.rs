@@ -36,8 +36,8 @@ pub enum Bug {
     /// Moving a shard to other nodes counts as complete once its target voters are known, even if the shard
     /// is still in joint consensus.
     JointCountsAsDone,
-    /// The sold-out check reads every lane (one shard's share of a product's stock) twice. With this bug, it
-    /// ignores that a lane gained units between the two reads.
+    /// The sold-out check reads every lane (one shard's share of a product's stock) twice. With this bug, the
+    /// check ignores units that a lane gained between the two reads.
     LaneGainsIgnored,
 }
 

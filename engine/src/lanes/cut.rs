@@ -1,6 +1,6 @@
-//! Checks the views of a product's lanes. A lane is one shard's share of the product's stock, and lanes
-//! transfer units to each other. The views are read at different instants. They form a consistent cut if they
-//! could have existed together.
+//! Checks that the views of a product's lanes, which are read at different instants, could have existed
+//! together. Such views form a consistent cut. A lane is one shard's share of the product's stock, and lanes
+//! transfer units to each other.
 
 use crate::types::lane::{LaneLink, LaneView};
 

@@ -41,8 +41,9 @@ mod tests {
         assert_eq!(home_lanes("shoe.42", 16)[..12], LANES_IN_RELEASED_VERSIONS);
     }
 
-    /// The lanes that released versions assign to the first twelve buyers. Each lane counts its own buyers'
-    /// units against the per-buyer limit, so a different assignment would reset those counts.
+    /// The lanes that released versions assign to the first twelve buyers. The assignment must not change:
+    /// only a buyer's own lane counts that buyer's units, so a reassigned buyer could exceed the purchase
+    /// limit.
     const LANES_IN_RELEASED_VERSIONS: [u16; 12] = [2, 10, 2, 3, 3, 3, 9, 7, 4, 15, 12, 11];
 
     #[test]

@@ -26,8 +26,8 @@ pub fn merge_lane_views<'a>(lanes: impl IntoIterator<Item = &'a ProductView>) ->
     Some(product)
 }
 
-/// Adds the held and sold units of the other lanes to a view of lane 0. If `lane_zero` already shows a whole
-/// product, returns it unchanged.
+/// Adds the held and sold units of the other lanes to a view of lane 0. If `lane_zero` has no lane data, it
+/// already describes the whole product and is returned unchanged.
 pub(crate) fn whole_product_view(
     lane_zero: ProductView,
     others: impl Iterator<Item = LaneUsage>,
@@ -40,8 +40,8 @@ pub(crate) fn whole_product_view(
         sold = sold.saturating_add(other.sold);
         version = version.saturating_add(other.version);
     }
-    // Views from different instants count a unit twice if it was freed in one lane and taken in another. The
-    // counts are therefore capped at the total.
+    // The views may be from different instants. They then count a unit twice if it was freed in one lane and
+    // reserved in another, so cap the counts at the total.
     let sold = sold.min(total);
     let held = held.min(total - sold);
     let available = total - sold - held;

@@ -10,8 +10,8 @@ use crate::types::lane::{LaneTransfer, LaneView};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct LaneDemand {
     pub lane: u16,
-    /// The units that the first request needs. Fewer units would serve no request, because the others wait
-    /// behind the first.
+    /// The units that the first request needs. Requests are served in order, so fewer units would serve none
+    /// of them.
     pub first_request_units: u64,
     /// The units that the requests behind the first one can use.
     pub other_request_units: u64,
@@ -122,8 +122,8 @@ impl Rebalancer {
 }
 
 /// Assigns the available units to `demands`. The first request of each demand is served first, in the order
-/// of `demands`. The rest is shared evenly among the demands for their other requests. Returns the units for
-/// each of `lanes`, and the units that remain.
+/// of `demands`. The leftover units are shared evenly among the demands for their other requests. Returns the
+/// units for each of `lanes`, and the units that remain.
 fn allocate_to_demands(lanes: &[&LaneView], demands: &[LaneDemand]) -> (Vec<u64>, u64) {
     let mut remaining = lanes.iter().map(|lane| lane.stock.available).fold(0, u64::saturating_add);
     let (mut granted, mut other_request_demands) = (vec![0; lanes.len()], Vec::new());

@@ -10,8 +10,8 @@ use crate::types::lane::LaneView;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct StockBound {
     available_max: u64,
-    /// The available units in the second round of reads. Buyers are shown this count, because it is newer
-    /// than the bound.
+    /// The available units in the second round of reads. Buyers are shown this count, because it is more
+    /// recent than `available_max`, which comes from the first round.
     available: u64,
     /// Whether some units are in unpaid reservations, and so may become available again.
     may_become_available: bool,

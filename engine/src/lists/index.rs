@@ -129,8 +129,8 @@ fn short_hash(hash: u64) -> u32 {
     (hash >> 32) as u32
 }
 
-/// The key shared by all entries with the same status and owner. The owner is a product's storage index, or
-/// the hash of a buyer id or reference.
+/// The key shared by all entries with the same status and indexed value. The indexed value is a product's
+/// storage slot, or the hash of a buyer id or reference.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct BucketKey(u32);
 
@@ -138,8 +138,8 @@ struct BucketKey(u32);
 const STATUS_BITS: u32 = 3;
 
 impl BucketKey {
-    /// Drops the highest bits of `owner`. A product's storage index never uses those bits. For a hash, this
-    /// adds collisions, which are filtered out when the records are read.
+    /// Drops the highest bits of `owner` to make room for the status. A product's storage slot never uses
+    /// those bits. A hash does, so more hashes collide, and the caller's filter removes the wrong records.
     fn new(owner: u32, status: u8) -> BucketKey {
         BucketKey(owner << STATUS_BITS | u32::from(status))
     }
@@ -148,14 +148,14 @@ impl BucketKey {
         self.0 >> STATUS_BITS
     }
 
-    /// Returns the owner's bucket for `status`, or its buckets for all statuses.
+    /// Returns the bucket of `owner` for `status`, or its buckets for all statuses if `status` is `None`.
     fn for_owner_and_status(owner: u32, status: Option<u8>) -> impl Iterator<Item = BucketKey> {
         let statuses = status.map_or(0..1 << STATUS_BITS, |status| status..status + 1);
         statuses.map(move |status| BucketKey::new(owner, status))
     }
 }
 
-/// The sort key and the storage index of one record.
+/// The sort key and the storage slot of one record.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct IndexEntry {
     bucket: BucketKey,

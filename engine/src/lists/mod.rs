@@ -1,8 +1,8 @@
 //! Lists of reservations and orders, newest first, built from state snapshots.
 //!
-//! Applying a command updates no list index. Instead, a reader takes a snapshot and indexes it. The first
-//! pass indexes all records. Later passes index only the copy-on-write storage pages that changed. See
-//! `docs/adr/0022-lists.md`.
+//! Applying a command updates no list index. Instead, the code that serves a list takes a snapshot and
+//! indexes it. The first snapshot is indexed in full. In later snapshots, only the changed pages of the
+//! copy-on-write storage are indexed. See `docs/adr/0022-lists.md`.
 
 mod cursor;
 mod index;

@@ -11,7 +11,8 @@ use crate::state::reservation::Reservation;
 use crate::types::view::{OrderStatus, OrderView, ReservationStatus};
 use crate::types::{BuyerId, GroupId, ProductId, ShopReference};
 
-/// The fields by which a record is indexed. A `StorageSlot` is a position in the shard's storage.
+/// The fields by which a record is indexed. The product and the buyer are identified by their positions in
+/// the shard's storage.
 pub(super) struct IndexKeys {
     pub(super) product: StorageSlot,
     pub(super) buyer: StorageSlot,

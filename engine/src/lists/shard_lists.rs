@@ -22,7 +22,7 @@ pub struct ShardLists {
     reservations: RecordIndex,
     orders: RecordIndex,
     product_slots: BTreeMap<ProductId, StorageSlot>,
-    /// The storage position of each reservation's saga (its payment attempts).
+    /// The storage position of each reservation's saga (the record of its payment attempts).
     saga_slots: BTreeMap<ReservationId, StorageSlot>,
 }
 

@@ -50,8 +50,8 @@ impl Shard {
         buyer: Option<StorageSlot>,
     ) -> Result<(), Refusal> {
         let key_count = buyer.map_or(0, |buyer| self.buyers.idempotency_key_count(buyer));
-        // When a buyer's personal data is erased, one shared placeholder buyer takes over the buyer's keys
-        // and the keys of refunds of the buyer's orders. The placeholder is therefore exempt from the limit.
+        // The placeholder buyer is exempt from the limit, because it collects the keys of all buyers whose
+        // personal data was erased, including the keys of their orders' refunds.
         let is_placeholder = |buyer| {
             self.state_machine_version > INITIAL_STATE_MACHINE_VERSION && self.buyers.id(buyer).is_erased()
         };
@@ -62,9 +62,9 @@ impl Shard {
         }
     }
 
-    /// Returns the next time at which a timer fires, or a queue, waitlist or lottery draw has work to do. It
-    /// ignores the deletion of old records. That can wait for the next batch of commands, so an idle shard
-    /// need not wake up for it.
+    /// Returns the next time at which a timer fires, or a queue, waitlist or lottery draw has work to do. The
+    /// deletion of old records does not count: it can wait for the next batch of commands, so an idle shard
+    /// need not wake up.
     pub fn next_deadline(&self) -> Option<UnixMillis> {
         self.next_timer().into_iter().chain(self.waiting_lists.next_step_time()).min()
     }
@@ -75,8 +75,8 @@ impl Shard {
         timeout.into_iter().chain(sale_change).min()
     }
 
-    /// Returns the timestamp for the next batch of commands. Applying a batch fires all timers that are due
-    /// by its timestamp, so an earlier timestamp limits that work.
+    /// Returns a timestamp for the next batch of commands that limits how many timers fire at once. Applying
+    /// a batch fires all timers that are due by its timestamp.
     ///
     /// The result is `now`, or the first time at which `max_timers` timers of one kind are due, whichever is
     /// earlier. Timers with the same deadline always fire together, which can exceed the limit. The cost is
@@ -128,7 +128,7 @@ impl Shard {
         }
     }
 
-    /// Returns whether the reservation or order that `command` changes does not exist.
+    /// Returns whether `command` targets a reservation or order that does not exist.
     pub fn is_target_missing(&self, command: &Command) -> bool {
         let query = match command.policy().target {
             Some(TargetObject::Reservation(id)) => Query::Reservation(id, None),

@@ -28,8 +28,8 @@ impl Shard {
         ctx.begin_waiting_list_steps(elapsed);
     }
 
-    /// A succeeded refund can still fail at the buyer's bank, so the payment provider is polled about it for
-    /// a limited period. This method stops the polling for the refunds whose period has ended.
+    /// Stops polling the payment provider about succeeded refunds whose polling period has ended. Such
+    /// refunds are polled for a while because they can still fail at the buyer's bank.
     fn expire_refund_rechecks(&mut self) {
         while let Some(reservation) = self.pending_tasks.pop_expired_refund_poll(self.now) {
             if let Some(saga) = self.sagas.find(reservation) {
@@ -80,8 +80,8 @@ impl Shard {
 }
 
 impl ApplyContext<'_> {
-    /// Times out the reservations that are due at `due_at`. They are sorted by id so that all replicas use
-    /// the same order; their storage slots differ between replicas.
+    /// Times out the reservations that are due at `due_at`. All replicas must use the same order, so this
+    /// sorts by reservation id. Storage slots would not work, because they differ between replicas.
     fn fire_timers(&mut self, due_at: UnixMillis) {
         let id = |slot: StorageSlot| self.shard.reservations.at(slot).id;
         let mut due = self.shard.timers.slots_due_at(due_at).map(|slot| (id(slot), slot)).collect::<Vec<_>>();

@@ -7,7 +7,7 @@ use crate::types::command::Command;
 use crate::types::{Batch, Event, Outcome, Proposal, Refusal};
 
 impl Shard {
-    /// Applies a batch: fires all timers due at its time, then executes the proposals in order.
+    /// Applies a batch: fires all timers that are due at `batch.now`, then executes the proposals in order.
     ///
     /// This is deterministic and accepts any batch. It appends one outcome per proposal to `outcomes`, and
     /// the resulting events to `events`. Cost: O(proposals + due timers), about a microsecond each.
@@ -19,8 +19,8 @@ impl Shard {
         self.apply_batch(batch, outcomes, Some(events));
     }
 
-    /// Like [`Shard::apply`], without returning events. If any consumer subscribes to the shard's events,
-    /// they are still kept so that the node can write them to disk.
+    /// Like [`Shard::apply`], without returning events. If the shard has event subscribers, it still buffers
+    /// the events so that the node can write them to disk.
     pub fn apply_without_events(&mut self, batch: &Batch, outcomes: &mut Vec<Outcome>) {
         self.apply_batch(batch, outcomes, None);
     }

@@ -1,5 +1,5 @@
 //! Read-only accessors that the server uses to maintain and query the archive (the files that hold the orders
-//! of finished sales). Also used to hide the personal data of buyers who asked for its erasure.
+//! of finished sales). The server also uses them to hide the personal data of erased buyers.
 
 use super::Shard;
 use crate::state::archive::ArchiveManifest;
@@ -29,8 +29,8 @@ impl Shard {
     }
 
     /// Returns whether a finished sale still has orders in memory. A sale is finished if its product was
-    /// archived at or before `cutoff`, has no held units and is not frozen by an invariant violation.
-    /// Cost: O(products).
+    /// taken off sale for good at or before `cutoff`, has no reserved units awaiting payment, and is not
+    /// frozen by an invariant violation. Cost: O(products).
     pub fn has_finished_sales(&self, cutoff: UnixMillis) -> bool {
         let mut products = self.orders.products().map(|slot| self.products.at(slot));
         products.any(|product| product.is_sale_finished(cutoff))
@@ -39,8 +39,8 @@ impl Shard {
     /// Returns the next time at which cleanup is due. Cleanup purges reservations, idempotency records, and
     /// entries of queues, waitlists and lotteries. It also ends the polling of succeeded refunds.
     ///
-    /// Orders cannot be archived before this cleanup, which runs only when a batch of commands is applied. An
-    /// idle shard therefore needs a batch at the returned time.
+    /// Cleanup runs only when a batch of commands is applied, and orders cannot be archived until it has run.
+    /// The caller must therefore propose a batch at the returned time if the shard is idle.
     pub fn next_purge_time(&self) -> Option<UnixMillis> {
         let reservation =
             self.timers.retained_slots().next().map(|slot| self.reservations.at(slot).retained_until());

@@ -15,8 +15,8 @@ pub(crate) struct ApplyContext<'a> {
     pub(crate) idempotency_key: Option<IdempotencyFingerprint>,
     /// Whether the key was already used for a different request.
     pub(crate) is_key_reused: bool,
-    /// For a reservation request, the keyed hash of the buyer's id, if CPU cache prefetching already computed
-    /// it.
+    /// The keyed hash of the buyer's id. It is set only for a reservation request whose buyer was prefetched
+    /// into the CPU cache, and saves hashing the id again.
     pub(crate) buyer_hash: Option<u64>,
     /// The number of reservation events emitted so far.
     pub(crate) reservation_event_count: u32,
@@ -64,8 +64,9 @@ impl<'a> ApplyContext<'a> {
     /// Emits an event. The payload is built only if the caller or an event consumer needs it.
     pub(crate) fn emit(&mut self, payload: impl FnOnce(&Shard) -> EventPayload) {
         self.shard.event_sequence += 1;
-        // State machine version 2 skips the events that the on-disk event journal does not need. Version 1
-        // must store them all, because it also keeps the encoded events in the replicated outbox.
+        // Events are stored only if there are consumers. State machine version 2 also skips the events that
+        // are already on disk (up to `journaled_through`). Version 1 cannot skip them, because it keeps its
+        // events in the outbox, which must be the same on every replica.
         let should_store = self.shard.outbox.has_consumers()
             && (self.shard.event_sequence > self.shard.journaled_through || !self.is_state_machine_v2());
         if self.events.is_none() && !should_store {
@@ -87,8 +88,9 @@ impl<'a> ApplyContext<'a> {
         }
     }
 
-    /// Refuses a new idempotency key if the buyer has too many recorded keys. Commands that a buyer can
-    /// repeat indefinitely call this check. Commands that cancel, confirm or abandon do not.
+    /// Refuses a new idempotency key if the buyer has too many recorded keys. Only the commands that a buyer
+    /// can repeat indefinitely call this check, so a buyer at the limit can still cancel, confirm or abandon
+    /// a purchase.
     pub(crate) fn check_buyer_key_limit(&self, buyer: Option<StorageSlot>) -> Result<(), Refusal> {
         self.shard.check_buyer_key_limit(self.idempotency_key.is_some(), buyer)
     }

@@ -1,5 +1,5 @@
-//! State transitions of holds, and their stock movements. A hold, or live reservation, has the status `Held`
-//! or `Paying`. `slot` is the reservation's index in the shard's storage.
+//! State transitions of holds (reservations with the status `Held` or `Paying`), and the stock changes that
+//! they cause.
 
 use super::context::{ApplyContext, IdempotencyTarget};
 use crate::state::stock::StockCounter;
@@ -41,8 +41,8 @@ impl ApplyContext<'_> {
         self.move_held_units(slot, StockCounter::Sold)
     }
 
-    /// Puts an order's units back on sale, except those already returned. The caller must mark the order as
-    /// restocked.
+    /// Puts an order's units back on sale, except units that were put back earlier. The caller must mark the
+    /// order as restocked.
     pub(crate) fn restock_remaining_units(&mut self, order: StorageSlot) -> Result<(), InvariantViolation> {
         #[cfg(feature = "injected-bugs")]
         if crate::injected_bugs::is_active(crate::injected_bugs::Bug::RestockReturned) {
@@ -65,10 +65,10 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    /// Returns the result to store for a command that leaves the reservation `Held` or `Paying`.
+    /// Returns the result to store for retries of a command that leaves the reservation `Held` or `Paying`.
     ///
-    /// Normally the result is `compact_result`, from which a retry rebuilds the response. That rebuild uses the hold's
-    /// values before any edit, so an edited hold gets its complete current view as the result instead.
+    /// Normally this is `compact_result`, and a retry rebuilds the response from the hold's original values.
+    /// Those values are outdated if the hold was edited, so in that case the complete current view is stored.
     pub(crate) fn live_hold_result(
         &self,
         slot: StorageSlot,

@@ -15,8 +15,9 @@ impl Shard {
         self.outbox.consumers().iter().map(|(consumer, &sequence)| (consumer, sequence))
     }
 
-    /// Returns how many times an operator has moved the consumer's cursor. An acknowledgement with a
-    /// different count is ignored, so that a late one cannot undo the operator's change.
+    /// Returns how many times an operator has moved the consumer's cursor. Each acknowledgement carries this
+    /// count, and is ignored if its count differs. A late acknowledgement thus cannot undo the operator's
+    /// change.
     pub fn replay_count(&self, consumer: &ConsumerName) -> u32 {
         self.outbox.journal().replay_counts.get(consumer).copied().unwrap_or(0)
     }
@@ -33,15 +34,15 @@ impl Shard {
     /// Returns the events emitted since the last call, except those emitted while the shard had no consumer.
     /// Snapshots omit these events, so the caller must store them before it compacts the Raft log.
     ///
-    /// Snapshots of state machine version 1 do contain events. After loading one, the first call returns
-    /// them.
+    /// Under state machine version 1, snapshots do contain events. After such a snapshot is loaded, the first
+    /// call returns its events.
     pub fn take_event_blocks(&mut self) -> Vec<EventBlock> {
         std::mem::take(&mut self.event_blocks)
     }
 
-    /// Declares that the caller already stores the events up to `sequence`, as after a restart. When the log
-    /// is replayed, the shard then need not build and encode those events, so [`Shard::take_event_blocks`]
-    /// may omit them.
+    /// Tells the shard that the journal already has the events up to `sequence`, for example after a restart.
+    /// The shard then need not build those events again when it replays the Raft log, so
+    /// [`Shard::take_event_blocks`] may omit them.
     pub fn set_journaled_through(&mut self, sequence: u64) {
         self.journaled_through = sequence;
     }

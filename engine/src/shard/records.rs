@@ -74,8 +74,9 @@ impl Shard {
         }
     }
 
-    /// Records in `pending_tasks` whether the saga still needs provider calls. A succeeded refund can still
-    /// fail at the bank, so it is polled for a limited time. Also records when that polling ends.
+    /// Records in `pending_tasks` whether the saga still needs calls to the payment provider, and when the
+    /// polling of its succeeded refunds ends. Such refunds are polled because they can still fail at the
+    /// bank.
     fn index_saga_tasks(&mut self, reservation: ReservationId) {
         let Some(saga) = self.sagas.find(reservation) else { return };
         self.pending_tasks.update_saga(reservation, saga.is_open(self.now));
@@ -181,13 +182,15 @@ impl Shard {
         self.change_order(order, |order| order.provider_payment.as_deref_mut().into_iter().for_each(change));
     }
 
+    /// Records that the payment provider's events for `account` have been handled up to the time `cursor`.
     pub(crate) fn set_provider_cursor(&mut self, account: AccountName, cursor: UnixMillis) {
         let old_digest = self.provider_cursor(&account).map_or(0, |old| digest_of_cursor(&account, old));
         self.digest.replace(old_digest, digest_of_cursor(&account, cursor));
         self.provider_cursors.insert(account, cursor);
     }
 
-    /// Replaces the opaque compare-and-set value that the shard stores on behalf of the `node` crate.
+    /// Replaces the shard's compare-and-set value. The `node` crate stores the cluster layout in this value,
+    /// and the engine does not interpret it.
     pub(crate) fn set_cas_value(&mut self, cas_value: CasRegister) {
         self.digest.replace(cas_value_digest(&self.cas_register), cas_value_digest(&cas_value));
         self.cas_register = cas_value;

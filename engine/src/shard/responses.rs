@@ -58,9 +58,9 @@ impl Shard {
     ) -> ShardResponse {
         let Some(slot) = self.reservations.find(id) else { return ShardResponse::Empty };
         let reservation = self.reservations.at(slot);
-        // A command that leaves an edited reservation `Held` or `Paying` stores its whole response and does
-        // not get here. So with those statuses, show the reservation as it was before any edit. Any other
-        // status is final, so the command ran after all edits.
+        // If the command left the reservation `Held` or `Paying`, it ran before any edit, so show the
+        // unedited reservation. (Had it run after an edit, its whole response would have been stored, and
+        // this function would not be called.) Any other status is final, so the command ran after all edits.
         let reservation =
             if status.is_live() { reservation.before_edits() } else { Cow::Borrowed(reservation) };
         let payment = payment_view(self.sagas.find(id), reservation.release_by());

@@ -87,7 +87,7 @@ impl Shard {
     }
 
     /// Returns the unfinished transfers of units from this shard's lanes to other lanes, so that a new leader
-    /// can send them again. That is safe, because a lane ignores a duplicate transfer. Cost: O(products).
+    /// can send them again. Resending is safe, because a lane ignores duplicates. Cost: O(products).
     pub fn unsettled_transfers(&self) -> Vec<LaneTransfer> {
         self.products.iter_by_id().flat_map(unsettled_transfers_of).collect()
     }

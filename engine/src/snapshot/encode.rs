@@ -21,9 +21,9 @@ use crate::types::archive::ArchiveFile;
 const CHUNK_CAPACITY_BYTES: usize = 96 << 10;
 
 impl StateSnapshot {
-    /// Encodes the snapshot in chunks of about 64 KiB, which must be loaded in the same order. A chunk is
-    /// smaller if its records come from partly empty storage pages. Each chunk is encoded lazily, in a few
-    /// hundred microseconds.
+    /// Encodes the snapshot in chunks of about 64 KiB, which must be loaded in the same order. Each chunk
+    /// covers a fixed number of in-memory pages of records, so it is smaller if those pages are partly empty.
+    /// Each chunk is encoded lazily, in a few hundred microseconds.
     pub fn chunks(self) -> impl Iterator<Item = Vec<u8>> + Send {
         let ranks = Arc::new(RankMaps {
             products: self.products.ranks(),
@@ -177,8 +177,8 @@ impl StateSnapshot {
     }
 }
 
-/// Splits the records of one kind into sections of `pages_per_section` storage pages each. `to_row` converts a
-/// record to its stored form, and `section` wraps the rows.
+/// Splits the records of one kind into sections of `pages_per_section` storage pages each. `to_row` converts
+/// a record to its stored form, and `to_section` wraps the rows.
 fn record_sections<T, Row, F: Fn(&RankMaps, &T) -> Row>(
     records: SlabSnapshot<T>,
     pages_per_section: usize,

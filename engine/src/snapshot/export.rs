@@ -38,7 +38,8 @@ impl StateSnapshot {
         self.reservations.iter().map(move |hold| self.reservation_view(hold, sagas.get(&hold.id).copied()))
     }
 
-    /// Iterates over the orders in memory. [`StateSnapshot::archive_manifest`] lists the files of the others.
+    /// Iterates over the orders in memory. The other orders are in the files that
+    /// [`StateSnapshot::archive_manifest`] lists.
     pub fn order_views(&self) -> impl Iterator<Item = OrderView> {
         self.orders.iter().map(|order| self.order_view(order))
     }
@@ -52,8 +53,8 @@ impl StateSnapshot {
     }
 
     /// Returns the orders to move to disk, grouped by archive file. An order qualifies if its product was
-    /// archived at or before `archived_by` and nothing is pending for it, such as a capture, refund or
-    /// dispute. The orders are selected and sorted at once, but the iterator builds one file at a time.
+    /// archived at or before `archived_by` and the order has no pending work, such as a capture, refund or
+    /// dispute. This call selects and sorts all the orders, and the iterator then builds one file at a time.
     pub fn into_archive_files(
         self,
         archived_by: UnixMillis,

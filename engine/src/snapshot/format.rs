@@ -174,14 +174,16 @@ pub(super) struct ArchivedUnitsRow {
 pub(super) struct IdempotencyRow {
     pub(super) key: IdempotencyFingerprint,
     pub(super) created_at: UnixMillis,
-    /// The reservation, refund or stored result that the original request produced. `kind` says which.
+    /// The index of the reservation, refund or stored result that the original request produced. `kind` says
+    /// which of the three it is.
     pub(super) subject: u32,
-    /// The buyer who sent the key, or `None` for an operator.
+    /// The buyer who sent the idempotency key, or `None` if an operator sent it.
     pub(super) owner: Option<u32>,
     pub(super) kind: ResultKind,
 }
 
-/// The record counts and the state hash. Only the hash verifies the kinds that [`RecordCounts`] omits.
+/// Lets a reader verify the snapshot. `counts` covers only some kinds of records. The other kinds are
+/// verified only by `hash`, the hash of the shard's state.
 #[derive(Debug, PartialEq, Eq, Encode, Decode)]
 pub(super) struct Footer {
     pub(super) counts: RecordCounts,

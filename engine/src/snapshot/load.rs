@@ -18,7 +18,7 @@ pub struct SnapshotLoader {
     pub(super) live_reservations: Vec<(u64, StorageSlot)>,
     /// Paid, expired and cancelled reservations, each with the time at which it will be purged.
     pub(super) finished_reservations: Vec<(u64, StorageSlot)>,
-    /// The number of loaded reservations that have a saga (a record of payment attempts).
+    /// The number of loaded reservations that refer to a payment saga. It must equal the number of sagas.
     pub(super) linked_saga_count: usize,
     footer: Option<Footer>,
 }

@@ -1,7 +1,7 @@
 //! Snapshots: point-in-time copies of a shard's state, and their encoding.
 //!
 //! Taking a snapshot only clones pointers to copy-on-write pages, so another thread can encode it while the
-//! shard keeps running. Loading rebuilds all derived data and verifies the state hash.
+//! shard keeps running. Loading rebuilds derived data, such as indexes, and verifies the hash of the state.
 
 mod audit;
 mod decode;

@@ -1,10 +1,10 @@
-//! Converts snapshot rows to records and rebuilds the derived data. Each kind of row has one method.
+//! Converts the rows of a shard's snapshot to in-memory records, and rebuilds derived data such as indexes.
 //!
 //! A row refers to another row by its index among the rows of that kind. In memory, records refer to each
 //! other by storage slot. A new shard assigns slots consecutively, so each row's index equals its slot.
 //!
-//! Buyers, reservations, orders and idempotency records are indexed after the last row of their kind.
-//! Indexing detects duplicates, so the methods for these kinds do not check for them.
+//! The methods that restore buyers, reservations, orders and idempotency records do not check for duplicates.
+//! Duplicates are detected later, when the lookup table for that kind of record is built.
 
 use super::error::Error;
 use super::format::{
@@ -142,8 +142,8 @@ impl SnapshotLoader {
         Ok(())
     }
 
-    /// Links an order to its reservation. An order outlives its reservation, so `id` may now belong to a
-    /// newer reservation, which must not be linked.
+    /// Links an order to its reservation. An order can outlive its reservation, so `id` may since have been
+    /// reused for a newer reservation. In that case, nothing is linked.
     fn link_order(&mut self, id: ReservationId, order: StorageSlot) {
         let Some(slot) = self.shard.reservations.find(id) else { return };
         let reservation = self.shard.reservations.at(slot);

@@ -1,5 +1,5 @@
-//! Converts in-memory records to snapshot rows. In memory, a record refers to another by its slot, a storage
-//! index that can have gaps. A row uses the rank instead: the record's index when the gaps are left out.
+//! Converts in-memory records to snapshot rows. In memory, a record refers to another by its slot (storage
+//! index), and some slots are empty. A row refers to it by rank: its index among the occupied slots.
 
 use super::format::{
     ArchivedUnitsRow, IdempotencyRow, LaneRow, OrderRow, ProductRow, ProviderPaymentRow, ProviderRefundRow,

@@ -47,8 +47,8 @@ pub struct StateSnapshot {
     /// The queues (waiting rooms), waitlists and lottery draws.
     pub(super) waiting_lists: WaitingListsSnapshot,
     pub(super) provider_cursors: BTreeMap<AccountName, UnixMillis>,
-    /// A compare-and-set value that the shard replicates on behalf of the server. The engine does not
-    /// interpret it.
+    /// Opaque bytes that the server stores in the shard and updates by compare-and-set. The server uses them
+    /// for its list of cluster nodes.
     pub(super) cas_value: CasRegister,
 }
 
@@ -160,8 +160,8 @@ impl StateSnapshot {
         hashing::hash_text(&self.hash_key(), self.buyers.at(slot))
     }
 
-    /// Returns the shard's secret, which is the key for hashing ids. An uninitialized shard has no secret,
-    /// but it has no ids either, so the all-zero fallback is never used.
+    /// Returns the secret key for hashing ids. An uninitialized shard has no key, but it has no ids either,
+    /// so the all-zero fallback is never used.
     pub(crate) fn hash_key(&self) -> [u8; 16] {
         self.secret.unwrap_or_default()
     }

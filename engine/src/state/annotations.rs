@@ -34,8 +34,8 @@ pub(crate) struct ReservationEdits {
     pub(crate) buyer_edit_count: u8,
 }
 
-/// The values of a reservation before its first edit. They are kept because a retry of a request from before
-/// the edit must still return them.
+/// The values of a reservation before its first edit. If a client retries a request that it sent before the
+/// edit, the response must still show these values.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct OriginalHold {
     pub(crate) quantity: u32,

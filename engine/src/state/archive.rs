@@ -1,6 +1,7 @@
-//! The in-memory part of the order archive, which moves the orders of finished sales to files. Memory holds
-//! the list of files and the number of archived units per buyer and product. These numbers are kept only if
-//! the product's group has a per-buyer purchase limit or can still get one.
+//! The in-memory state of the order archive. The orders of finished sales are moved to archive files. Memory
+//! keeps the list of those files, and how many archived units each buyer has of each product. The unit counts
+//! serve to enforce a purchase limit that spans a product group, so they are kept only if the group has such
+//! a limit or an operator could still add one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

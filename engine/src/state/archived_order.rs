@@ -159,8 +159,8 @@ impl ArchivedOrder {
         )
     }
 
-    /// Applies [`can_archive_order`] to this order. Every order from an archive file passes, so `false` shows
-    /// that the order did not come from one.
+    /// Returns whether this order meets the conditions of [`can_archive_order`]. Every order in an archive
+    /// file meets them, so `false` shows that the order did not come from such a file.
     pub(crate) fn is_archivable(&self, now: UnixMillis) -> bool {
         let refunds: Vec<Refund> = self.to_refunds(NO_SLOT).collect();
         can_archive_order(&self.to_order(NO_SLOT, NO_SLOT), &refunds.iter().collect::<Vec<_>>(), now)

@@ -1,5 +1,6 @@
-//! Buyer records, addressed by [`StorageSlot`]. Each tracks a buyer's number of idempotency keys, the units
-//! that count against purchase limits, and the reservations that are live (awaiting or undergoing payment).
+//! Per-buyer records, addressed by [`StorageSlot`]. A record counts the buyer's idempotency keys and the
+//! units that count against purchase limits. It also lists the buyer's live (unpaid and still open)
+//! reservations.
 
 use std::hint::black_box;
 

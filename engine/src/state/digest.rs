@@ -42,8 +42,9 @@ pub(crate) enum DigestKind {
     CasValue,
 }
 
-/// Returns the digest of the shard's compare-and-set value, which the engine stores but does not interpret.
-/// Returns 0 if the value was never written, so that states from earlier releases keep their hash.
+/// Returns the digest of the shard's compare-and-set value (opaque bytes that the server stores in the
+/// shard). Earlier releases had no such value, so an unwritten value has digest 0 to keep their state hashes
+/// valid.
 pub(crate) fn cas_value_digest(cas_value: &CasRegister) -> u64 {
     if cas_value.version == 0 {
         return 0;

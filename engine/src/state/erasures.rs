@@ -18,8 +18,8 @@ use crate::types::{BuyerId, CommandSuccess, Event, EventPayload, Metadata};
 pub(crate) struct Tombstone {
     pub(crate) buyer_hash: [u8; 16],
     pub(crate) event_sequence: u64,
-    /// The order archive's change counter at the erasure. A file is numbered with the counter's value at its
-    /// creation, so files with a lower number predate the erasure.
+    /// The order archive's change counter at the time of the erasure. Each archive file takes its number from
+    /// this counter when it is created, so files with a lower number predate the erasure.
     pub(crate) archive_generation: u64,
 }
 
@@ -59,7 +59,7 @@ impl Tombstones {
     }
 }
 
-/// A shard's erased buyers. Apply it to every event and archived order read from disk. Cloning costs O(1).
+/// A shard's erased buyers. Use it to redact every event and archived order read from disk. Cloning is O(1).
 #[derive(Clone)]
 pub struct ErasedBuyers {
     pub(crate) secret: [u8; 16],

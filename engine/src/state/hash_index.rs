@@ -29,7 +29,7 @@ pub(crate) struct DuplicateKey;
 /// Maps hashes to slots. The caller supplies the hash and compares the records.
 pub(crate) struct HashIndex {
     partitions: Box<[Partition]>,
-    /// The entries that wait for [`HashIndex::finish_bulk_insert`].
+    /// The entries that [`HashIndex::finish_bulk_insert`] will insert. `None` outside a bulk insert.
     deferred_inserts: Option<Vec<BulkEntry>>,
 }
 
@@ -55,8 +55,8 @@ impl HashIndex {
         self.partitions[usize::from(partition_of(hash))].find(tag_of(hash), is_match)
     }
 
-    /// Loads the cache lines for the first [`PREFETCH_WINDOW`] hashes ahead of a lookup or insert: each home
-    /// bucket, then the buckets that it overflows into.
+    /// Loads buckets into the CPU cache ahead of lookups or inserts. For each of the first
+    /// [`PREFETCH_WINDOW`] hashes, loads the home bucket and the buckets that it overflows into.
     pub(crate) fn prefetch(&self, hashes: impl Iterator<Item = u64>) {
         let (mut bucket_runs, mut count): ([&[Bucket]; PREFETCH_WINDOW], _) = ([&[]; PREFETCH_WINDOW], 0);
         for (run, hash) in bucket_runs.iter_mut().zip(hashes) {

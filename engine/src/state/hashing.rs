@@ -14,7 +14,7 @@ pub(crate) fn hash_text(secret: &[u8; 16], text: &str) -> u64 {
     hasher.finish()
 }
 
-/// Hashes an id's random bits. Clients cannot choose them, so the hash needs no secret.
+/// Hashes the random bits of a server-generated id. Clients cannot choose them, so the hash needs no secret.
 pub(crate) fn hash_random_bits(random: u64) -> u64 {
     folded_multiply(random ^ 0x2d35_8dcc_aa6c_78a5, 0x9e37_79b9_7f4a_7c15)
 }

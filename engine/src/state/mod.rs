@@ -2,7 +2,8 @@
 //!
 //! Records live in copy-on-write pages and refer to each other by slot: an index into those pages. Slots can
 //! differ between replicas, so observable behaviour must not depend on them. Indexes, timers and per-buyer
-//! counters are derived from the records and are not part of snapshots. All structures grow in small steps.
+//! counters are derived from the records and are not part of snapshots. All structures grow in small steps,
+//! so that a large reallocation never stalls the shard.
 
 pub(crate) mod annotations;
 pub(crate) mod archive;

@@ -28,12 +28,12 @@ pub(crate) struct ProviderPayment {
     pub(crate) intent: IntentId,
     /// The number of the payment attempt that was authorized.
     pub(crate) attempt: u8,
-    /// Boxed because most payments have no such changes.
+    /// Boxed because it is `None` for most payments.
     pub(crate) changes_at_provider: Extension<Option<Box<ChangesAtProvider>>>,
     pub(crate) capture: CaptureStatus,
     /// The amount in pending refunds, in minor units.
     pub(crate) pending_refund_amount: u64,
-    /// Whether an operator asked to put the units back on sale, once the order is fully refunded.
+    /// Whether an operator asked for the units to go back on sale after the order is fully refunded.
     pub(crate) wants_restock: bool,
 }
 
@@ -84,8 +84,8 @@ pub(crate) struct Order {
     pub(crate) returned_units: u32,
     pub(crate) currency: Currency,
     pub(crate) status: OrderStatus,
-    /// Whether the order's units went back on sale after a refund or a failed capture. This covers all units
-    /// except `returned_units`.
+    /// Whether the order's units went back on sale after a refund or a failed capture. Units that the buyer
+    /// returned are counted separately, in `returned_units`.
     pub(crate) restocked: bool,
     /// `None` for free orders and for payments that the merchant collected. Boxed to keep those orders small.
     pub(crate) provider_payment: Option<Box<ProviderPayment>>,
@@ -169,8 +169,8 @@ impl Order {
         buyer: &BuyerId,
         state_machine_version: u16,
     ) -> OrderView {
-        // Views are embedded in events, which all replicas must encode identically. Under state machine
-        // version 1, a replica may run an older release that lacks `returned_units`, so report 0.
+        // Under state machine version 1, report 0 returned units. Some replicas may then run an older release
+        // without this field, and all replicas must encode identical events, which embed this view.
         let returned = if state_machine_version > INITIAL_STATE_MACHINE_VERSION {
             self.quantity - self.sold_units()
         } else {

@@ -17,7 +17,8 @@ use crate::types::{ConsumerName, Event};
 /// The capacity of a page. All replicas must agree on page boundaries, so changing this constant or
 /// [`LAST_EVENT_BYTES`] needs a new [state machine version](crate::MAX_STATE_MACHINE_VERSION).
 const PAGE_BYTES: usize = 32 << 10;
-/// The space reserved for a page's last event. A longer event, which is rare, doubles the page's allocation.
+/// A page is full once fewer than this many bytes are free. An event that is longer than the free space
+/// doubles the page's allocation, but such events are rare.
 const LAST_EVENT_BYTES: usize = 1 << 10;
 
 /// A run of consecutive encoded events.
@@ -88,8 +89,8 @@ pub(crate) struct Outbox {
 /// The consumer state that state machine version 2 adds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct JournalState {
-    /// The shard's latest event sequence number when journaling started. Events are journaled only while the
-    /// shard has a consumer. It has had one ever since, so the journal received every later event.
+    /// The journal received every event after this sequence number. Events are journaled only while the shard
+    /// has a consumer, so this value is reset when the shard gains its first consumer.
     pub(crate) start_sequence: u64,
     /// The number of replays for each consumer. A replay resets the consumer's cursor to deliver events
     /// again.

@@ -3,8 +3,8 @@
 
 use super::StorageSlot;
 
-/// Records per page, one for each bit of the occupancy mask. Larger pages make snapshots cheaper, and smaller
-/// pages make copy-on-write cheaper.
+/// Records per page, one for each bit of `occupied_mask`. Larger pages would give a snapshot fewer pages to
+/// share, but would make each copy of a changed page more expensive.
 pub(crate) const PAGE_LEN: usize = 32;
 
 #[derive(Clone)]

@@ -1,5 +1,5 @@
-//! A list of pages, stored in fixed-size groups. Pages and groups are both copy-on-write, so taking a
-//! snapshot (a clone) copies only one pointer per group.
+//! A list of pages (blocks of values), stored in fixed-size groups. Pages and groups are both copy-on-write,
+//! so taking a snapshot (a clone) copies only one pointer per group.
 
 use std::collections::VecDeque;
 

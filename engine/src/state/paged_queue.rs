@@ -1,4 +1,4 @@
-//! A FIFO queue stored in copy-on-write pages, which snapshots share.
+//! A FIFO queue stored in copy-on-write pages. A snapshot shares the pages instead of copying them.
 
 use super::StorageSlot;
 use super::page::{self, PAGE_LEN, Page};

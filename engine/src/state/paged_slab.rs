@@ -104,7 +104,7 @@ impl<T: Clone> PagedSlab<T> {
         record
     }
 
-    /// Takes a snapshot that can be sent to another thread. It copies one pointer per 64 pages.
+    /// Takes a snapshot that can be sent to another thread. Taking it copies only one pointer per 64 pages.
     pub(crate) fn snapshot(&self) -> SlabSnapshot<T> {
         SlabSnapshot { pages: self.pages.clone() }
     }

@@ -11,10 +11,10 @@ use crate::types::{ReservationId, UnixMillis};
 pub(crate) struct PendingTaskIndex {
     /// Reservations with at least one open payment attempt.
     open_sagas: BTreeSet<ReservationId>,
-    /// The [`StorageSlot`]s of the open refunds, by reservation. A refund can outlive its reservation.
+    /// The open refunds, by reservation. The reservation itself may already have been deleted.
     refunds_by_reservation: BTreeMap<ReservationId, BTreeSet<StorageSlot>>,
-    /// The orders whose payment must be read from the provider, by reservation. An order can outlive its
-    /// reservation too.
+    /// The orders whose payment must be read from the provider, by reservation. Here too, the reservation may
+    /// already have been deleted.
     order_syncs: BTreeMap<ReservationId, BTreeSet<StorageSlot>>,
     /// When to stop polling each succeeded refund. Such a refund is polled because it can still fail at the
     /// buyer's bank. Entries may be stale, so callers must check the refund itself.

@@ -27,8 +27,8 @@ pub(crate) struct Product {
     /// Whether the shard took the product off sale after an invariant violation.
     pub(crate) frozen: bool,
     pub(crate) archived: bool,
-    /// When the product was archived. State machine version 1 does not record this, so a product that was
-    /// archived under it gets the time of the upgrade to version 2.
+    /// When the product was archived. State machine version 1 does not record this time. For a product that
+    /// was archived under version 1, this is the time of the shard's upgrade to version 2.
     pub(crate) archived_at: Option<UnixMillis>,
     /// This shard's number for the product's group. A group is all products whose ids are equal up to the
     /// first dot.
@@ -96,8 +96,8 @@ impl Product {
         self.revision += 1;
     }
 
-    /// Replaces the stock counters. Keeps the stock version, because [`Products::mark_changed_mut`] has
-    /// already incremented it.
+    /// Replaces the stock counters, but keeps the stock version. The caller gets the product from
+    /// [`Products::mark_changed_mut`], which has already incremented that version.
     pub(crate) fn set_stock(&mut self, stock: Stock) {
         if let Some(lane) = &mut self.lane
             && stock.available > self.stock.available
@@ -149,7 +149,8 @@ impl Product {
         }
     }
 
-    /// Like [`Product::view`], but lane 0 adds the stock counts that the other lanes last reported to it.
+    /// Like [`Product::view`], but for the whole product if its stock is split across shards. The first share
+    /// (lane 0) adds the stock counts that the other lanes last reported to it.
     pub(crate) fn view_across_lanes(&self, now: UnixMillis) -> ProductView {
         whole_product_view(self.view(now), self.lane.iter().flat_map(|lane| &lane.usage_reports).copied())
     }
@@ -198,8 +199,8 @@ pub(crate) struct Products {
     /// The groups that have or had a queue, a lottery draw or a waitlist.
     groups_with_waiting_lists: BTreeSet<u32>,
     groups_with_lanes: BTreeSet<u32>,
-    /// The changed products of `groups_with_waiting_lists`. A change may let waiting buyers proceed, so their
-    /// queue, lottery draw or waitlist must be checked again.
+    /// The products that changed and belong to a group in `groups_with_waiting_lists`. A change may let
+    /// waiting buyers proceed, so the group's queue, lottery draw or waitlist must be checked again.
     waiting_list_recheck_slots: Vec<StorageSlot>,
     /// The product that changed last. During a flash sale, most lookups are for this product.
     last_changed: Option<StorageSlot>,
@@ -239,7 +240,8 @@ impl Products {
         product
     }
 
-    /// Like [`Products::mark_changed_mut`], for a change that the product's other lanes must copy.
+    /// Like [`Products::mark_changed_mut`], for a change that the other shards with a share of the product's
+    /// stock must copy.
     pub(crate) fn mark_edited_mut(&mut self, slot: StorageSlot) -> &mut Product {
         let product = self.mark_changed_mut(slot);
         if let Some(lane) = &mut product.lane {
@@ -397,7 +399,8 @@ impl Products {
     }
 
     fn same_group_slots(&self, slot: StorageSlot) -> Vec<StorageSlot> {
-        // An id that starts with a dot has no valid group name.
+        // If the product id starts with a dot, its group name is empty and not a valid `GroupId`. Scan all
+        // products in that case.
         let group = GroupId::new(self.at(slot).id.group()).ok();
         group.map_or_else(
             || self.scan_group_slots(self.at(slot).group_number),

@@ -38,8 +38,8 @@ impl ProviderEventCounter {
     }
 }
 
-/// Keyed hashes of the latest event ids for one payment saga or refund. When the list is full, the oldest
-/// hash is evicted. A duplicate of an evicted event only costs one extra poll.
+/// Keyed hashes of the latest event ids for one reservation's payment, or for one refund. When the list is
+/// full, the oldest hash is evicted. A duplicate of an evicted event only costs one extra poll.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct RecentEventHashes(Vec<u64>);
 
@@ -57,8 +57,8 @@ impl RecentEventHashes {
     }
 }
 
-/// Returns the state hash contribution of a payment provider account's event cursor. The cursor is the time
-/// up to which the account's events have been handled.
+/// Returns what the event cursor of a payment provider account adds to the hash of the shard's state. The
+/// cursor is the time up to which the account's events have been handled.
 pub(crate) fn digest_of_cursor(account: &AccountName, cursor: UnixMillis) -> u64 {
     DigestMixer::new(DigestKind::ProviderCursor).mix_text(Some(account)).mix_u64(cursor.0).finish()
 }

@@ -99,10 +99,10 @@ impl Refund {
             .is_some_and(|provider| provider.status == RefundStatus::Failed && provider.id.is_none())
     }
 
-    /// Returns the time until which the refund is open (needs calls to the provider), or `None` if it needs
-    /// no calls. A refund that is pending or needs a poll has no end time (`NEVER`). A succeeded refund is
-    /// polled for a limited period, because it can still fail at the buyer's bank. Assumes that the payment
-    /// is captured.
+    /// Returns the time until which the refund needs calls to the payment provider, or `None` if it needs
+    /// none. The time is `NEVER` (no end) while the refund is pending or needs a poll. A succeeded refund is
+    /// polled for a limited period, because it can still fail at the buyer's bank. Assumes that the order's
+    /// payment is captured.
     pub(crate) fn open_until(&self) -> Option<UnixMillis> {
         // A refund made directly at the provider is never polled individually. The provider's events announce
         // its changes.
@@ -150,8 +150,8 @@ impl Refund {
 pub(crate) struct Refunds {
     pages: PagedSlab<Refund>,
     index: HashIndex,
-    /// Pairs of order slot and refund slot. Slots are not reused, so an order's refunds are in creation order
-    /// on every replica.
+    /// Pairs of order slot and refund slot. Each new refund gets a higher slot than all earlier ones, so an
+    /// order's refunds are in creation order on every replica.
     by_order: BTreeSet<(StorageSlot, StorageSlot)>,
 }
 

@@ -26,8 +26,8 @@ pub(crate) struct Reservation {
     pub(crate) product: StorageSlot,
     pub(crate) buyer: StorageSlot,
     pub(crate) quantity: u32,
-    /// The resulting order, or `NO_SLOT`. This link can be rebuilt, because the order stores the
-    /// reservation's id.
+    /// The slot of the resulting order, or `NO_SLOT` if there is none. This field can be rebuilt from the
+    /// orders, because each order stores its reservation's id.
     pub(crate) order: StorageSlot,
     /// The hold duration in milliseconds, at most 14 days.
     pub(crate) hold_ms: u32,
@@ -52,8 +52,8 @@ impl Reservation {
         self.expires_at().after(PROVIDER_PAYMENT_GRACE)
     }
 
-    /// Returns a view with the given `status` and `payment`. These may be past values, when the response to a
-    /// retried request is rebuilt. `order` is shown only if `status` is `Paid`.
+    /// Returns a view with the given `status` and `payment`. They are parameters so that the caller can
+    /// rebuild an earlier response for a retried request. `order` is shown only if `status` is `Paid`.
     pub(crate) fn view(
         &self,
         product: &ProductId,

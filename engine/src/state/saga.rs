@@ -24,7 +24,7 @@ use crate::types::{
     ReservationId, ReturnUrl, UnixMillis,
 };
 
-/// The stage of a payment attempt. See `shard/saga` for the transition table.
+/// The stage of a payment attempt. The module `shard::saga` documents the transitions.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum PaymentStage {
     /// No request has been sent to the provider.
@@ -140,8 +140,9 @@ impl PaymentAttempt {
     }
 
     /// Returns the time until which the attempt is open, meaning that it needs calls to the provider. Returns
-    /// `None` if it needs no calls, and `NEVER` if it has unfinished work. A succeeded refund is polled for a
-    /// limited period, because it can still fail at the buyer's bank.
+    /// `None` if it needs no calls, and `NEVER` (no end) if it has unfinished work. After a compensating
+    /// refund succeeds, the attempt stays open for a limited period, because the refund can still fail at the
+    /// buyer's bank.
     pub(crate) fn open_until(&self) -> Option<UnixMillis> {
         match self.stage {
             PaymentStage::Captured => None,
@@ -175,8 +176,8 @@ impl PaymentAttempt {
         if has_grace { pay_by.after(FINAL_PAYMENT_CHECK_GRACE).min(release_by) } else { pay_by }
     }
 
-    /// Returns the conditions that need an operator, each as 0 or 1. A failed capture stops counting if the
-    /// amount was captured after all and then refunded.
+    /// Returns a count of 0 or 1 for each problem that needs an operator's attention. A capture that was
+    /// reported as failed is no longer counted if the money was in fact captured and then refunded.
     pub(crate) fn alarms(&self) -> AlarmCounts {
         let capture_failed = matches!(self.error, Some(PaymentError::CaptureFailed(_)));
         let is_refunded = self.stage == PaymentStage::Closed && self.compensating_refund_id.is_some();
@@ -264,8 +265,8 @@ impl Saga {
         Some(self.attempts.last()?.view(self.last_attempt_number(), release_by, is_paying))
     }
 
-    /// Returns a view of the last attempt with the status fixed at `Declined`. A retried request then gets
-    /// the same response, even if the attempt has since moved to another stage.
+    /// Returns a view of the last attempt that always has the status `Declined`. A retry of the declined
+    /// payment request thus gets the same response, even if the attempt has since moved to another stage.
     pub(crate) fn view_after_failure(&self, release_by: UnixMillis) -> Option<PaymentView> {
         let view = self.view(release_by, ReservationStatus::Held)?;
         Some(PaymentView { status: PaymentStatus::Declined, ..view })

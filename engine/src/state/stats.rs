@@ -89,7 +89,8 @@ impl StatsByProduct {
     }
 
     fn stats_to_update(&mut self, product: StorageSlot) -> &mut SalesStats {
-        // Products are never removed, so their slots have no gaps.
+        // Grow the table until it has an entry for `product`. Products are never removed, so every lower slot
+        // also belongs to a product.
         while self.stats_by_slot.len() <= product as usize {
             self.stats_by_slot.insert(TrackedStats::default());
         }

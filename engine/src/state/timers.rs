@@ -1,9 +1,9 @@
 //! Reservation timers, keyed by [`StorageSlot`] (record index). A reservation has at most one timer.
 //!
 //! While a reservation is held or being paid, its timer fires at the hold or payment deadline. Once the
-//! reservation has ended, its record is retained for a fixed period and then purged. The shard's clock never
-//! goes back, so records are purged in the order in which they were retained, and a FIFO list is enough for
-//! them.
+//! reservation has ended, its record is retained for a fixed period and then purged. A FIFO list is enough to
+//! track the retained records: the shard's clock never goes back, so the retention period that started first
+//! also ends first.
 
 use std::collections::BTreeMap;
 
@@ -33,7 +33,7 @@ impl Default for ReservationTimers {
 impl ReservationTimers {
     /// Sets the timer of a reservation that is held or being paid.
     pub(crate) fn arm(&mut self, deadline: UnixMillis, slot: StorageSlot) {
-        // Fast path: holds on one product have the same duration, so most share the latest deadline.
+        // Fast path: a product's holds all last equally long, so a new hold usually has the latest deadline.
         let mut last = self.deadlines.last_entry().filter(|last| *last.key() == deadline);
         let bucket = match &mut last {
             Some(last) => last.get_mut(),

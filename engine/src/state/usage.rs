@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 
 use super::{NO_SLOT, StorageSlot};
 
-/// Identifies a product by its product group (a set of variants) and its storage index. Sorts by group first.
+/// Identifies a product by its product group (a set of variants) and its storage slot. Sorts by group first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct UsageKey {
     pub(crate) group: u32,
     pub(crate) product: StorageSlot,
 }
 
-/// A buyer's usage of one product.
+/// A buyer's unit count and live reservations for one product.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ProductUsage {
     pub(crate) key: UsageKey,

@@ -94,8 +94,8 @@ impl SortedWaiters {
         self.total_units += u64::from(waiter.quantity);
         let index = self.chunk_index(waiter.key).min(self.chunks.len().saturating_sub(1));
         let has_room = |chunk: &&mut Chunk| chunk.waiters.len() < CHUNK_LEN_MAX || waiter.key < chunk.max_key;
-        // If the last chunk is full, appending starts a new chunk instead of splitting it. Waiters that
-        // arrive in key order therefore fill each chunk completely.
+        // A waiter who belongs after a full last chunk starts a new chunk, and the full chunk is not split.
+        // Waiters who arrive in key order therefore fill each chunk completely.
         let is_last = index + 1 >= self.chunks.len();
         let Some(chunk) = self.chunks.get_mut(index).filter(|chunk| has_room(chunk) || !is_last) else {
             return self.replace_chunks(self.chunks.len()..self.chunks.len(), [vec![waiter]]);

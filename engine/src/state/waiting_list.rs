@@ -54,8 +54,8 @@ pub(crate) struct QueueRecord {
     pub(crate) group: GroupId,
     pub(crate) settings: QueueSettings,
     pub(crate) shuffle_seed: Option<[u8; 16]>,
-    /// Whether the queue has opened. A scheduled step sets this flag at the opening time, so that the leader
-    /// notices the opening.
+    /// Whether the queue has opened. The shard sets this flag at the opening time. The leader then proposes
+    /// `shuffle_seed`, which puts the buyers who joined before the opening in random order.
     pub(crate) has_opened: bool,
     /// The earliest time, in microseconds, at which the queue's rate limit allows admitting the next buyer.
     pub(crate) next_admission_us: u64,
@@ -71,8 +71,9 @@ pub(crate) struct QueueRecord {
 
 /// Tracks a queue's admission slots. The queue has `max_active` slots, and an admitted buyer occupies one.
 ///
-/// The mean time in a slot is the total busy time of all slots divided by the number of releases. A mean over
-/// released slots alone would be too low, because fast buyers finish first.
+/// The mean time for which a buyer keeps a slot is estimated as `busy_ms / release_count`. `busy_ms` includes
+/// the slots that are still occupied. Without them the mean would be too low, because fast buyers finish
+/// first.
 #[derive(Clone, Copy, Default, Encode, Decode)]
 pub(crate) struct AdmissionSlotUsage {
     pub(crate) active_count: u32,
@@ -91,15 +92,15 @@ impl AdmissionSlotUsage {
         (self.busy_ms, self.updated_at) = (self.busy_ms_at(now), now);
         self.active_count = self.active_count.saturating_sub(1);
         self.release_count = self.release_count.saturating_add(1);
-        // Halve both totals to give recent admissions more weight. Unused admissions expire in waves of up to
-        // `max_active`, so halve only after several waves.
+        // Halve both totals to give recent admissions more weight. Up to `max_active` unused admissions can
+        // expire at once. The threshold is several times that number, so that one such wave does not dominate
+        // the mean.
         if self.release_count >= 8 * u64::from(max_active.max(32)) {
             (self.busy_ms, self.release_count) = (self.busy_ms / 2, self.release_count / 2);
         }
     }
 
-    /// Returns the mean time for which a buyer keeps a slot, capped at `admission_duration` (the time that a buyer is
-    /// allowed).
+    /// Returns the mean time for which a buyer keeps a slot, capped at the allowed time `admission_duration`.
     pub(crate) fn mean_occupancy_time(
         &self,
         now: UnixMillis,

@@ -150,8 +150,8 @@ impl WaitingLists {
         self.indexes.get(&id).map(|index| self.lists.at(index.list_slot))
     }
 
-    /// Panics if the list does not exist. Ids stored in entries and product groups are safe to pass, because
-    /// a list is removed only when none of them refers to it.
+    /// Panics if the list does not exist. A list id taken from an entry or a product group is safe to pass,
+    /// because a list is removed only after all such references are gone.
     pub(crate) fn index(&self, id: WaitingListId) -> &WaitingListIndex {
         &self.indexes[&id]
     }
@@ -243,7 +243,8 @@ impl WaitingLists {
         entry: WaitingListEntry,
         state_hash: &mut DigestSum,
     ) -> StorageSlot {
-        // Erased buyers all share one placeholder id. Indexing their entries would overload one hash bucket.
+        // Do not index the entry if the buyer's personal data was erased. All such buyers share one
+        // placeholder id, so their entries would overload one hash bucket.
         let hash = (!entry.buyer.is_erased()).then(|| entry_hash(secret, entry.list, &entry.buyer));
         let slot = self.entries.insert(entry);
         hash.into_iter().for_each(|hash| self.entries_by_buyer.insert(hash, slot));

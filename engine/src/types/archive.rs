@@ -1,4 +1,5 @@
-//! Types for the archive, which moves settled orders out of memory into files on each replica's disk.
+//! Types for the archive, which moves the orders of finished sales out of memory into files on each replica's
+//! disk.
 //!
 //! The state machine never reads these files. It only records which files exist, and its commands carry the
 //! order data that it needs. Each command that changes the archive increments a counter, the generation. A
@@ -20,9 +21,8 @@ pub use crate::state::archived_order::ArchivedOrder;
 pub struct ArchiveFileId {
     /// The generation in which the file was first written. A rewrite keeps it.
     pub number: u64,
-    /// The generation in which this version was written. Once the archive is past that generation, the
-    /// version can no longer be added to the shard's state. If the state does not list it by then, its file
-    /// can be deleted.
+    /// The generation in which this version was written. A command can add the version to the shard's state
+    /// only during that generation. After that, a file that the state does not list can safely be deleted.
     pub version: u64,
     /// A hash of the file's content.
     pub checksum: [u8; 16],
@@ -44,7 +44,7 @@ pub struct ArchiveFile {
     /// No order in the file was created after `newest_at` or before `oldest_at`.
     pub newest_at: UnixMillis,
     pub oldest_at: UnixMillis,
-    /// The totals of the orders that were not restored.
+    /// The totals of the file's orders, excluding those in `restored_positions`.
     pub totals: ArchiveTotals,
 }
 

@@ -32,9 +32,9 @@ pub struct Batch {
 /// The size of the smallest encoded proposal: the command's tag, one byte of content, no key, and a deadline.
 const PROPOSAL_BYTES_MIN: usize = 4;
 
-/// The codec limits allocations in proportion to the input size, and with a derived decoder a batch of many
-/// tiny commands would exceed that limit. This decoder checks the number of proposals against the remaining
-/// input instead.
+/// Written by hand, because a derived decoder would reject a valid batch of many tiny commands: the decoded
+/// batch would exceed the codec's allocation limit, which is proportional to the input size. This decoder
+/// bounds the allocation by checking that the remaining input is long enough for the number of proposals.
 impl<C> Decode<C> for Batch {
     fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Batch, DecodeError> {
         let (now, state_machine_version, count) = <(UnixMillis, u16, usize)>::decode(decoder)?;

@@ -79,10 +79,10 @@ pub enum Command {
     ReplayEvents(ReplayEvents),
     ArchiveOrders(Box<ArchiveOrders>),
     RestoreOrder(Box<RestoreOrder>),
-    /// Replaces an archive file (the orders of a finished sale) with the given version of that file. The new
-    /// version omits the orders that were moved back into the shard's memory. Its version number must equal
-    /// the archive's generation (the number of changes to the archive so far). Propose the command only after
-    /// a quorum has synced the new file to disk.
+    /// Replaces an archive file (the orders of a finished sale) with a new version, which omits the orders
+    /// that were moved back into the shard's memory. The new version's number must equal the number of
+    /// changes to the archive so far. Propose the command only after a quorum has synced the new file to
+    /// disk.
     RewriteArchiveFile(ArchiveFileId),
     /// Removes a buyer's id and metadata from the shard's records.
     EraseBuyer(BuyerId),
@@ -134,8 +134,9 @@ impl std::fmt::Debug for InitShard {
     }
 }
 
-/// Raises the state machine version, which determines the commands that exist and how they are applied. It
-/// takes effect with the next batch. Propose it only when every replica supports the version.
+/// Raises the state machine version, which determines the commands that exist and how they are applied. The
+/// new version takes effect with the next batch of commands. Propose this command only when every replica
+/// supports the version.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct UpgradeStateMachine {
     /// The new version, which must not be lower than the current one.
@@ -165,7 +166,7 @@ pub struct PutProduct {
 /// details unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SaveProduct {
-    /// The product and its sale terms.
+    /// The product's id and its sale terms.
     pub put: PutProduct,
     pub details: ProductDetails,
     /// Pauses or resumes the product in the same step.

@@ -21,16 +21,17 @@ pub struct EditReservation {
     /// Whether the buyer sent the request, rather than the shop. A buyer can change only the quantity and the
     /// metadata, and only if the product allows it.
     pub is_from_buyer: bool,
-    /// Whether `metadata` holds contact details from the hosted sale page. A buyer can set those even if the
-    /// product does not allow edits by buyers.
+    /// Whether `metadata` holds contact details that the buyer entered on this server's built-in sale page. A
+    /// buyer can set those even if the product does not allow edits by buyers.
     pub is_contact_details: bool,
     pub quantity: Option<u32>,
     pub metadata: Option<MetadataPatch>,
     pub expires_at: Option<UnixMillis>,
-    /// The new charges. `Some(None)` unsets them, which differs from setting an empty list.
+    /// The new charges. `Some(None)` marks them as not yet set, whereas an empty list means that there are
+    /// none.
     pub charges: Option<Option<Vec<ChargeLine>>>,
-    /// Limits on the total that the payment provider accepts in the reservation's currency. They apply only
-    /// if the product is paid through the provider.
+    /// The amounts that the payment provider accepts in the reservation's currency. The reservation's total
+    /// is checked against them only if the product is paid through the provider.
     pub provider_limits: Option<AmountLimits>,
 }
 
@@ -79,8 +80,8 @@ pub enum ChargeKind {
 }
 
 impl ChargeLine {
-    /// Returns whether the amount's magnitude is at most `EXTRA_CHARGE_AMOUNT_MAX` and its sign fits its kind. Zero
-    /// is valid for every kind.
+    /// Returns whether the amount's magnitude is at most `EXTRA_CHARGE_AMOUNT_MAX` and its sign fits `kind`.
+    /// Zero is valid for every kind.
     pub fn is_valid(&self) -> bool {
         match self.kind {
             ChargeKind::Discount => (-EXTRA_CHARGE_AMOUNT_MAX..=0).contains(&self.amount),

@@ -41,11 +41,10 @@ pub enum EventPayload {
     Order(Box<OrderView>),
     /// A refund was created or changed.
     Refund(Box<RefundView>),
-    /// A dispute was opened or changed. This is not an order event, so that a consumer that ships every
-    /// confirmed order does not ship it again.
+    /// A dispute was opened or changed. A consumer may ship the goods on every `Order` event of a confirmed
+    /// order. Disputes have their own event so that they cause no second shipment.
     Dispute(Box<DisputeView>),
-    /// Units of an order were returned. Like a dispute, this is not an order event, so that the order is not
-    /// shipped again.
+    /// Units of an order were returned. As with `Dispute`, a separate event avoids a second shipment.
     Return(Box<ReturnView>),
     /// A buyer's personal data was erased. The event contains the buyer's id, so it is never published. It
     /// may be used only to erase the buyer's rows from an export target, such as a database.

@@ -48,7 +48,7 @@ bincode::impl_borrow_decode!(IdempotencyFingerprint);
 impl IdempotencyFingerprint {
     /// Computes the fingerprint with two hashes and one encoding, in well under a microsecond.
     pub fn new(secret: &[u8; 16], scope: &IdempotencyScope, command: &Command) -> IdempotencyFingerprint {
-        // Concatenate first: the hasher is slow on short writes.
+        // Concatenate the parts before hashing, because the hasher is slow on short writes.
         let mut bytes = Vec::with_capacity(256);
         for part in [&scope.principal, &scope.route, &scope.key] {
             bytes.extend_from_slice(&(part.len() as u64).to_le_bytes());

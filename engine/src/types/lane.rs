@@ -34,8 +34,8 @@ pub struct LaneTerms {
     pub created_at: UnixMillis,
 }
 
-/// Creates a lane without stock, or updates it. Has no effect if the lane already has this or a newer version
-/// of the terms.
+/// Creates a lane without stock, or updates it. Has no effect if the lane already has this or a newer
+/// [`LaneTerms::version`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SyncLane {
     /// The index of the lane on this shard, at least 1.
@@ -93,7 +93,8 @@ pub struct LaneTransfer {
 pub struct LaneLink {
     /// The number of the last transfer sent to the other lane.
     pub last_sent_number: u64,
-    /// The units of that transfer, or 0 once it is settled. The destination may already have received them.
+    /// The units of that transfer, which the destination may already have received. Settling the transfer
+    /// sets this to 0.
     pub units_in_transit: u64,
     /// The number of the last transfer received from the other lane.
     pub last_received_number: u64,
@@ -104,10 +105,11 @@ pub struct LaneLink {
 pub struct LaneView {
     /// The zero-based lane index.
     pub lane: u16,
-    /// The lane's stock, excluding outgoing transfers.
+    /// The lane's stock. Units that the lane has sent to another lane are not included.
     pub stock: Stock,
     /// The units sent to other lanes, minus those received. Transfers do not change the sum of this field and
-    /// `stock.total`. That sum is the product's total stock in lane 0, and zero in the other lanes.
+    /// `stock.total`. For lane 0, that sum equals the product's stock over all lanes. For the other lanes, it
+    /// is zero.
     pub net_exported_units: i64,
     /// The [`LaneTerms::version`] that the lane has.
     pub terms_version: u64,

@@ -36,8 +36,8 @@ pub const PAYMENT_ATTEMPTS_MAX: u8 = 3;
 /// Maximum payment attempts per reservation, whatever the cause of their failure.
 pub const PAYMENT_ATTEMPTS_HARD_MAX: u8 = 10;
 
-/// Time after a payment's deadline in which the leader can check once more whether the payment was
-/// authorized.
+/// Extra time after a payment's deadline. In this time, the Raft leader can ask the provider once more
+/// whether the payment was authorized.
 pub const FINAL_PAYMENT_CHECK_GRACE: DurationMillis = DurationMillis::from_secs(30);
 
 /// Maximum disputes stored per order. A payment rarely has more than one.
@@ -45,11 +45,11 @@ pub const DISPUTES_MAX: usize = 10;
 
 /// Maximum provider accounts for which a shard stores a position in the provider's event list.
 pub const PROVIDER_CURSORS_MAX: usize = 10_000;
-/// Number of webhook event ids kept per payment saga or refund to detect duplicates. A duplicate of an
-/// evicted event only costs one extra poll.
+/// Number of webhook event ids kept per payment saga or refund to detect duplicates. If an older event
+/// arrives again, the only cost is one extra status request to the provider.
 pub const RECENT_PROVIDER_EVENTS_MAX: usize = 16;
-/// Period during which a succeeded refund is still polled, because a bank may return it weeks later. This
-/// includes the automatic refund of a payment that should have been cancelled.
+/// Period during which the status of a succeeded refund is still polled, because the refund can fail weeks
+/// later. It also applies when a payment that should have been cancelled is refunded automatically.
 pub const REFUND_RECHECK_PERIOD: DurationMillis = DurationMillis::from_secs(30 * 24 * 3600);
 /// Retention period of idempotency records and of paid, expired or cancelled reservations.
 pub const RECORD_RETENTION: DurationMillis = DurationMillis::from_secs(24 * 3600);
@@ -58,7 +58,8 @@ pub const RECORD_RETENTION: DurationMillis = DurationMillis::from_secs(24 * 3600
 pub const IDEMPOTENCY_KEYS_PER_BUYER: u32 = 1_000;
 /// Maximum idempotency records per shard for all operators together.
 pub const OPERATOR_IDEMPOTENCY_KEYS_PER_SHARD: u32 = 100_000;
-/// Maximum number of a buyer's held or paying reservations listed in a refusal.
+/// Maximum number of a buyer's unpaid reservations that are listed when a request exceeds the per-buyer
+/// limit.
 pub const LISTED_HOLDS_MAX: usize = 20;
 /// Maximum products per shard.
 pub const PRODUCTS_PER_SHARD: usize = 100_000;
@@ -82,19 +83,19 @@ pub const COMMANDS_PER_BATCH: usize = 8_192;
 /// Maximum timers of one kind that fire in one batch, so that applying a batch takes only a few milliseconds.
 pub const DUE_TIMERS_MAX: usize = 5_000;
 
-/// Maximum changes that a buyer can make to one hold. Each change emits an event with the whole reservation.
+/// Maximum changes that a buyer can make to one hold. They are limited because each one emits a large event.
 pub const BUYER_EDITS_MAX: u8 = 100;
 /// Maximum orders in one archive file (a file of orders from finished sales). One command archives all of a
 /// file's orders, and that command must apply within a few milliseconds.
 pub const ARCHIVE_FILE_ORDERS_MAX: usize = 2_048;
 /// Size of the encoded orders at which an archive file is full. Its last order may exceed it.
 pub const ARCHIVE_FILE_BYTES: usize = 1 << 20;
-/// Maximum refunds of an archived order, so that the order fits in one command. An order with more refunds
-/// stays in memory.
+/// Maximum refunds of an order that is moved to an archive file, so that the order fits in one command. An
+/// order with more refunds stays in memory.
 pub const ARCHIVED_REFUNDS_MAX: usize = 100;
 /// Maximum buyers per shard whose personal data has been erased.
 pub const ERASURES_MAX: usize = 10_000_000;
-/// Maximum size of the opaque value in a shard's [`CasRegister`](super::command::CasRegister).
+/// Maximum size of a shard's [compare-and-set value](super::command::CasRegister).
 pub const CAS_REGISTER_BYTES_MAX: usize = 256 << 10;
 /// Maximum entries of one queue, waitlist or draw (lottery), including ended entries that are still retained.
 pub const WAITING_LIST_ENTRIES_MAX: u32 = 2_000_000;
@@ -107,14 +108,15 @@ pub const ADMIT_BUYERS_MAX: usize = 1_000;
 pub const DRAW_ALLOCATION_ENTRIES_MAX: usize = 250;
 /// Maximum work that one batch does for queues, waitlists and draws, in steps of about two microseconds.
 pub const WAITING_LIST_STEPS_PER_BATCH: usize = 2_000;
-/// Steps of waiting list work that a batch may take for each millisecond since the previous batch. With a
-/// fixed number per batch, a busy shard's frequent small batches would leave no time for other products.
+/// Steps of waiting list work that a batch may take for each millisecond since the previous batch. The budget
+/// depends on time because a busy shard applies many small batches. If each got the full budget, waiting list
+/// work would crowd out the commands for other products.
 pub const WAITING_LIST_STEPS_PER_MS: usize = 100;
 /// Minimum budget of waiting list steps per batch, however soon the batch follows the previous one.
 pub const WAITING_LIST_STEPS_MIN: usize = 128;
 /// Retention period of a finished draw's entries. It also applies to entries that are still waiting when a
 /// sale has ended or all products behind a queue have sold out.
 pub const WAITING_LIST_RETENTION: DurationMillis = DurationMillis::from_secs(30 * 24 * 3600);
-/// Period during which a draw cannot be cancelled. It starts when the randomness beacon is due to publish the
-/// value that decides the draw.
+/// Period during which a draw cannot be cancelled, so that an operator cannot repeat it for another result.
+/// It starts when the public random value that decides the draw is due.
 pub const DRAW_CANCEL_DELAY: DurationMillis = DurationMillis::from_secs(24 * 3600);

@@ -22,10 +22,10 @@ pub struct Metadata(Option<Arc<Vec<(SmolStr, SmolStr)>>>);
 pub enum InvalidMetadata {
     #[error("{0} keys are too many; use at most {METADATA_KEYS_MAX}")]
     TooManyKeys(usize),
-    /// A malformed key, truncated to the maximum length.
+    /// A key is malformed. The variant holds that key, truncated to the maximum length.
     #[error("the key {0:?} must have 1 to {METADATA_KEY_CHARS_MAX} characters and no control characters")]
     Key(String),
-    /// The value of this key is malformed.
+    /// A value is malformed. The variant holds its key.
     #[error("the value of {0:?} must have at most {METADATA_VALUE_CHARS_MAX} characters and no NUL")]
     Value(String),
     #[error("keys and values have {0} bytes in total; use at most {METADATA_BYTES_MAX}")]

@@ -37,7 +37,7 @@ pub enum CommandSuccess {
     Ordered(ReservationId),
     /// The reservation was cancelled, by this command or an earlier one.
     Cancelled(ReservationId),
-    /// An external payment started. The merchant collects such a payment itself.
+    /// An external payment started: one that the merchant collects without this server.
     CheckedOut {
         reservation: ReservationId,
         /// The deadline for confirming the payment.
@@ -59,10 +59,10 @@ pub enum CommandSuccess {
     },
     /// A refund through the payment provider started.
     RefundStarted(RefundId),
-    /// A product group was paused, resumed or scheduled.
+    /// The sale of a product group was paused, resumed or scheduled.
     Group(GroupSummary),
-    /// A copy of the reservation as it was after the command. A command returns this variant if its response
-    /// could not be rebuilt from the reservation's later state.
+    /// A copy of the reservation as it was right after the command. The reservation may change before a retry
+    /// arrives, so commands return this copy if their response depends on what may change.
     Reservation(Box<ReservationView>),
     /// Some units of an order were returned and put back on sale.
     Returned(Box<ReturnView>),
@@ -75,7 +75,7 @@ pub enum CommandSuccess {
     Entry(Box<EntryView>),
 }
 
-/// The result of a command or query that is known to have succeeded or to have been refused.
+/// The known result of a command or query: it either succeeded or was refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CommandResult {
     Done {

@@ -195,8 +195,8 @@ impl Command {
     }
 
     /// Returns the copy of the command that is hashed to recognize a retry with the same idempotency key. The
-    /// copy blanks the fields that may differ between retries, such as generated ids. It also blanks the
-    /// payment account, because a retry may be assigned another account after one is added.
+    /// copy blanks the fields that may differ between retries, such as generated ids. The payment account is
+    /// such a field: if an operator adds an account, a retry may be assigned to a different one.
     pub(super) fn normalized_for_fingerprint(&self) -> Command {
         // This name is hashed into stored fingerprints, so it must never change.
         let placeholder_account = || AccountName::new("main").expect("valid account name");
@@ -283,9 +283,9 @@ impl WaitingListCommand {
     }
 }
 
-/// Returns the state machine version that a product's sale terms need. Version 1 cannot split stock into
-/// lanes (one share per shard), and limits holds to a day. For a value that no version allows, this returns
-/// 1, because every version refuses that value as invalid.
+/// Returns the state machine version that a product's sale terms need. Version 2 is needed to split stock
+/// across shards (into lanes), or to hold units for more than a day. A value that is invalid in every version
+/// needs only version 1, because that version can already refuse it.
 fn state_machine_version_for_terms(terms: &SaleTerms) -> u16 {
     let is_long_hold = terms.hold_duration > HOLD_DURATION_MAX
         && terms.hold_duration <= terms.payment_mode.hold_duration_max();

@@ -35,7 +35,7 @@ pub struct SaleTerms {
     pub price: Money,
     /// The initial stock. Later stock adjustments do not change this field.
     pub stock: u64,
-    /// The maximum units that one buyer may hold or have bought.
+    /// The maximum units per buyer, counting both unpaid reservations and orders.
     pub max_per_buyer: u32,
     /// An optional per-buyer limit across all products in the same product group.
     pub max_per_buyer_in_group: Option<u32>,
@@ -65,7 +65,8 @@ pub struct ProductDetails {
     pub buyer_can_edit: bool,
     /// Whether the merchant must set a hold's extra charges, such as shipping, before the hold can be paid.
     pub require_charges: bool,
-    /// Whether buyers can join the product's waitlist. Buyers who have already joined are served regardless.
+    /// Whether buyers can join the product's waitlist. Turning this off does not affect buyers who have
+    /// already joined.
     pub has_waitlist: bool,
     /// How long the waitlist holds units for a buyer whose turn has come. `None` means the product's normal
     /// hold duration.

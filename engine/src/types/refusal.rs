@@ -1,6 +1,4 @@
 //! Refusals: the reasons why a command is not executed. They are ordinary results, not errors.
-//!
-//! A hold is an unpaid reservation.
 
 use bincode::{Decode, Encode};
 
@@ -14,8 +12,8 @@ use super::waiting_lists::{SaleModeKind, WaitingListConflict, WaitingListField};
 /// The reason why a command was refused without effect.
 ///
 /// If several reasons apply, the one declared first is returned, unless a variant's comment says otherwise. A
-/// command that edits a hold uses a different order: it first checks that the hold is editable, and then
-/// checks the new total, deadline, metadata and added units.
+/// command that edits a hold (an unpaid reservation) uses a different order: it first checks that the hold is
+/// editable, and then checks the new total, deadline, metadata and added units.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Refusal {
     /// The shard is not initialized, or its [state machine version](crate::MAX_STATE_MACHINE_VERSION) is too
@@ -46,6 +44,7 @@ pub enum Refusal {
     /// The reservation request would exceed the per-buyer limit.
     LimitReached {
         limit: u32,
+        /// Whether `limit` applies to the whole product group rather than to one product.
         is_group_limit: bool,
         /// The buyer's reservations that count against the limit and are still held or being paid. At most
         /// [`LISTED_HOLDS_MAX`](super::limits::LISTED_HOLDS_MAX) are listed.
@@ -85,10 +84,10 @@ pub enum Refusal {
     /// The product is sold through a queue or a lottery draw, which has not given the buyer a turn. This is
     /// checked before `SaleNotStarted`.
     NotAdmitted(SaleModeKind),
-    /// A queue, waitlist or draw already has `limit` entries, or all of the shard's lists together have that
-    /// many.
+    /// A queue, waitlist or draw already has `limit` entries, or all such lists on the shard together have
+    /// that many.
     ListFull { limit: u32 },
-    /// The product's stock is split into lanes, one per shard, and the buyer's [assigned
+    /// The product's stock is split into lanes (shares on different shards), and the buyer's [assigned
     /// lane](crate::lanes::home_lane) is on another shard. This is checked right after `NotFound`.
     WrongLane {
         /// The product's number of lanes.
@@ -125,8 +124,8 @@ pub enum ConflictState {
     NoProviderPayment(OrderStatus),
     /// The buyer has changed the hold [`BUYER_EDITS_MAX`](super::limits::BUYER_EDITS_MAX) times.
     BuyerEditsExhausted,
-    /// The command is stale: the order archive, or one of the orders, does not match what the command
-    /// expects.
+    /// The command would change the on-disk archive of old orders, but the archive or one of the orders has
+    /// changed since the command was built.
     ArchiveChanged,
     /// The buyer to erase has a reservation that is held or being paid.
     BuyerHasOpenHold,
@@ -142,8 +141,8 @@ pub enum ConflictState {
     /// A product group cannot have both a group-wide per-buyer limit and a product with several lanes,
     /// because that limit counts only the units on one shard.
     LanesWithGroupLimit,
-    /// The product would have both lanes and a waitlist. They cannot be combined, because a waitlist offers
-    /// only the units on one shard.
+    /// The product would have both lanes and a waitlist. They cannot be combined, because a waitlist can
+    /// reserve only the units on one shard.
     LanesWithWaitlist,
 }
 
@@ -158,7 +157,7 @@ pub enum InvalidField {
     Price,
     /// The limit per buyer: at least 1.
     MaxPerBuyer,
-    /// The limit per buyer and group: at least 1.
+    /// The limit per buyer across a product group: at least 1.
     MaxPerBuyerInGroup,
     /// The hold duration: 1 second up to [`PaymentMode::hold_seconds_max`].
     HoldSeconds,
@@ -210,6 +209,6 @@ pub enum InvalidField {
     Erasures,
     /// A field of a queue, waitlist or draw.
     WaitingList(WaitingListField),
-    /// The value for the shard's [`CasRegister`](super::command::CasRegister) is too large.
+    /// The shard's [compare-and-set value](super::command::CasRegister) would be too large.
     CasRegister,
 }

@@ -19,7 +19,8 @@ use crate::codec::Extension;
 /// A buyer's parameters for a payment through the provider.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PaymentParams {
-    /// The provider account that the card was tokenized for. A hash of the buyer's id selects the account.
+    /// The provider account that the card was tokenized for. A merchant can have several accounts, and a hash
+    /// of the buyer's id selects one.
     pub account: AccountName,
     pub options: Extension<PaymentOptions>,
     /// The provider's id of the payment method, or of a confirmation token if `options` says so.
@@ -68,14 +69,14 @@ pub struct PaymentTask {
     /// The total price.
     pub price: Money,
     /// The earliest time at which the provider may have seen this step's idempotency key. The provider
-    /// expires keys, so a key is not reused more than 23 hours after this time.
+    /// forgets old keys, so the key is not sent again once 23 hours have passed since this time.
     pub step_started_at: UnixMillis,
     /// The deadline. The task with the earliest deadline runs first, and [`UnixMillis::NEVER`] means retry
     /// indefinitely.
     pub deadline: UnixMillis,
     /// The sequence number of the latest webhook event for this payment attempt or refund, or `None` if the
-    /// provider was polled after that event. If set, poll immediately and return the number in
-    /// [`PaymentTaskReport::last_seen_event`].
+    /// provider was polled after that event. If set, the leader must poll the provider immediately and return
+    /// the number in [`PaymentTaskReport::last_seen_event`].
     pub pending_event: Option<u64>,
     /// Set until the intent is confirmed. Always `None` for a payment that started under version 1 of the
     /// shard's state machine. Such a payment must keep sending the request bodies of version 1, because the
@@ -94,8 +95,8 @@ impl PaymentTask {
 /// The provider operation that a [`PaymentTask`] requires.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum PaymentTaskStep {
-    /// Report [`ProviderResult::Started`] before the first request, because the authorization deadline counts
-    /// from that report.
+    /// Report [`ProviderResult::Started`] before the first request to the provider. The buyer's time to
+    /// authorize the payment starts with that report.
     Start,
     /// Create the intent, with manual capture.
     Create { method: PaymentMethod },
@@ -122,8 +123,9 @@ pub enum PaymentTaskStep {
         intent: IntentId,
         /// The amount in minor units.
         amount: u64,
-        /// The captured amount, if the operator asked to refund whatever remains of it. If the provider
-        /// refuses `amount` because less remains, report [`ProviderResult::RefundReduced`].
+        /// The captured amount, if the operator asked to refund whatever remains of it. Less than `amount`
+        /// may remain, for example after a refund in the provider's dashboard. If the provider refuses
+        /// `amount` for that reason, report [`ProviderResult::RefundReduced`].
         remainder_of: Option<u64>,
         /// The provider's refund, once it exists.
         provider_refund: Option<ProviderRefundId>,
@@ -225,7 +227,7 @@ impl ProviderResult {
             ProviderResult::RequestFailed(code) => ProviderResult::Rejected(code),
             ProviderResult::TimedOut => ProviderResult::Unchanged,
             ProviderResult::PartiallyCaptured(_) => ProviderResult::Captured,
-            // The tasks that produce the other results of version 2 do not exist under version 1.
+            // `RefundReduced` and `Synced` need no downgrade, because no task of version 1 produces them.
             result => result,
         }
     }

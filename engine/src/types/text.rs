@@ -239,7 +239,7 @@ validated_string!(
 );
 
 validated_string!(
-    /// The URL that the provider redirects a buyer to.
+    /// The URL to which the payment provider sends a buyer back after authentication.
     ReturnUrl,
     1..=2048,
     |c| c.is_ascii_graphic(),
@@ -379,7 +379,7 @@ impl From<&IntentId> for PaymentReference {
 const ERASED_BUYER: &str = "[erased]";
 
 impl BuyerId {
-    /// Returns the placeholder that owns the records of all erased buyers. No client may act as this buyer.
+    /// Returns the placeholder id. All records of erased buyers carry this id, so no client may use it.
     pub fn erased() -> BuyerId {
         BuyerId::new(ERASED_BUYER).expect("the placeholder is a valid id")
     }

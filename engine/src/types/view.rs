@@ -24,7 +24,8 @@ pub struct ProductView {
     /// The revision of the sale terms and details, starting at 1.
     pub revision: u64,
     /// Set if `status` and `stock` describe only one lane (one shard's share of the product's stock).
-    /// [`merge`](crate::lanes::merge) combines the lanes' views into a view of the whole product.
+    /// [`merge_lane_views`](crate::lanes::merge_lane_views) combines the lanes' views into a view of the
+    /// whole product.
     pub lane: Extension<Option<LaneInfo>>,
     pub status: ProductStatus,
     pub stock: Stock,
@@ -43,8 +44,8 @@ impl ProductView {
 pub struct GroupSummary {
     /// The number of products in the group.
     pub product_count: u32,
-    /// Whether any product of the group keeps part of its stock on other shards. If so, the change must still
-    /// be copied to those shards.
+    /// Whether any product of the group keeps part of its stock on other shards. If so, the pause, resumption
+    /// or schedule must still be copied to those shards.
     pub has_lanes: Extension<bool>,
     /// The number of products that changed.
     pub changed_count: u32,
@@ -280,7 +281,7 @@ pub struct AlarmCounts {
     pub compensating: u64,
     /// Orders whose capture failed. Each is counted for a day.
     pub capture_failed: u64,
-    /// Orders whose units went back on sale with a refund that later failed at the buyer's bank. An order is
+    /// Orders whose refund failed at the buyer's bank after their units had gone back on sale. An order is
     /// not counted while a replacement refund is pending.
     pub refund_returned: u64,
 }

@@ -41,13 +41,13 @@ pub enum SaleModeKind {
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct QueueSettings {
-    /// The number of slots. Each admitted buyer occupies one, unless an operator admitted the buyer manually.
+    /// The number of slots for admitted buyers. A buyer whom an operator admitted manually needs no slot.
     pub max_active: u32,
     /// The rate limit on admissions.
     pub admit_per_minute: Option<u32>,
     /// The time that an admitted buyer has to reserve.
     pub admission_duration: DurationMillis,
-    /// Buyers who join before this time are shuffled.
+    /// When the queue opens. Buyers who join earlier are put in random order.
     pub opens_at: Option<UnixMillis>,
     /// The maximum number of waiting buyers.
     pub max_waiting: u32,
@@ -72,7 +72,8 @@ pub struct DrawSettings {
     pub opens_at: Option<UnixMillis>,
     pub closes_at: UnixMillis,
     pub beacon: BeaconRound,
-    /// The duration of a winner's hold. `None` means the same duration as for the product's waitlist offers.
+    /// How long a winner's units are held for payment. If `None`, the product's setting for waitlist offers
+    /// applies.
     pub offer_duration: Option<DurationMillis>,
     pub message: Option<OperatorMessage>,
 }
@@ -98,7 +99,8 @@ pub enum WaitingListName {
 /// A command for a queue, waitlist or draw. Variant order is persisted: add new variants at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum WaitingListCommand {
-    /// Sets a group's mode and settings. A change that would discard waiting buyers needs `force`.
+    /// Sets a product group's sale mode and its settings. A change that would discard waiting buyers needs
+    /// `force`.
     SetMode {
         group: GroupId,
         mode: SaleMode,
@@ -116,7 +118,7 @@ pub enum WaitingListCommand {
     /// Removes all entries of a waitlist. Holds that were already offered stay.
     ClearWaitlist(ProductId),
     Join(BuyerId, JoinRequest),
-    /// Removes a buyer's entry, and cancels the hold of a waitlist offer.
+    /// Removes a buyer's entry. If the waitlist has offered the buyer a hold, that hold is cancelled.
     Leave(BuyerId, WaitingListName),
     /// Provides the random seed that orders the buyers who joined before the opening.
     Shuffle {
@@ -165,9 +167,10 @@ pub enum WaitingListConflict {
     EntryExists,
     /// The draw's phase does not allow the command.
     DrawPhase(DrawPhase),
-    /// A command that the leader generated was already applied, or refers to a list that was replaced.
+    /// The shard's leader proposed a step of a shuffle or draw, but the step was already applied, or its list
+    /// has been replaced.
     Stale,
-    /// The stock of one of the group's products is split across several shards.
+    /// A group cannot have a queue or draw while a product's stock is split across shards (into lanes).
     Lanes,
 }
 
@@ -182,7 +185,7 @@ pub enum WaitingListField {
     AdmissionSeconds,
     /// 1 to [`WAITING_LIST_ENTRIES_MAX`](super::limits::WAITING_LIST_ENTRIES_MAX).
     MaxWaiting,
-    /// A draw closes in the future, after it opens and before its beacon round is due.
+    /// In the future, after the draw opens and before its beacon round is due.
     DrawClosesAt,
     /// 1 second up to the maximum hold duration.
     OfferSeconds,
@@ -201,7 +204,8 @@ pub struct WaitingListsView {
     pub queue: Option<QueueView>,
     /// The latest draw. It is kept after the group leaves draw mode, so that its result can be verified.
     pub draw: Option<DrawView>,
-    /// The number of waiting entries on the waitlists of the group's products whose sale has not ended.
+    /// The number of waiting entries on all of the group's waitlists. Products whose sale has ended are left
+    /// out.
     pub waitlisted_count: u64,
 }
 
@@ -214,7 +218,7 @@ pub struct QueueView {
     pub active_count: u32,
     /// The admissions so far, not counting those by an operator.
     pub admitted_total: u64,
-    /// The admissions that ended without a hold or an order although units were free.
+    /// The number of admitted buyers who let their time run out without reserving, although units were free.
     pub no_show_total: u64,
     /// The measured mean time for which a buyer keeps a slot.
     pub mean_slot_duration: DurationMillis,
@@ -231,7 +235,8 @@ pub enum QueueState {
     Scheduled,
     /// The buyers who joined before the opening are being ordered.
     Shuffling,
-    /// No unit is free, held or still to go on sale. Buyers keep their places in case of a restock.
+    /// No unit is free or held, and none will go on sale later. Buyers keep their places in case of a
+    /// restock.
     SoldOut,
     Paused,
     /// No unit is free now, but some are held or are not on sale yet.
@@ -275,8 +280,8 @@ pub struct DrawProgress {
 }
 
 impl DrawView {
-    /// Returns whether the commitment was recorded only after the beacon's round was due. The signature may
-    /// then have been known in advance, so the draw is not provably fair.
+    /// Returns whether the commitment (the hash of the entries and stock) was recorded after the beacon's
+    /// round was due. The signature may then have been known in advance, so the draw is not provably fair.
     pub fn is_committed_late(&self) -> bool {
         self.progress.committed_at.is_some_and(|time| time >= self.settings.beacon.due_at)
     }
@@ -289,7 +294,7 @@ pub enum DrawPhase {
     Open,
     /// Entries and stock are fixed, and the leader computes the commitment.
     Closed,
-    /// The draw waits for the beacon.
+    /// The commitment is recorded, and the draw waits for the beacon's signature.
     Committed,
     Allocating,
     Done,
@@ -311,7 +316,7 @@ pub struct EntryView {
     /// The number of waiting entries in front of this entry. `None` unless this entry is waiting and its
     /// position is known.
     pub entries_ahead: Option<u32>,
-    /// When the admission expires, or the hold that the buyer was offered or won.
+    /// For a queue, when the admission expires. For a waitlist or draw, when the buyer's hold expires.
     pub expires_at: Option<UnixMillis>,
     /// The product and quantity of a waitlist or draw entry.
     pub product_and_quantity: Option<(ProductId, u32)>,
@@ -328,8 +333,8 @@ pub enum EntryStatus {
     Admitted,
     /// Queue: the buyer did not reserve in time. Waitlist: the offer was not paid in time.
     Expired,
-    /// Queue: the buyer ordered, had a hold when the admission ended, or got a waitlist offer. Waitlist: the
-    /// offer became an order.
+    /// Queue: the buyer placed an order, had a hold when the admission ended, or was offered a hold by a
+    /// waitlist. Waitlist: the offered hold became an order.
     Done,
     /// Waitlist: the buyer has a hold.
     Offered,
@@ -343,7 +348,8 @@ pub enum EntryStatus {
     Lost,
 }
 
-/// An admission, an offer, a win or a loss. `entry.status` says which.
+/// Reports that a buyer was admitted from a queue, was offered a hold by a waitlist, or won or lost a draw.
+/// `entry.status` says which.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct WaitingListEvent {
     pub list: WaitingListName,

@@ -99,8 +99,8 @@ fn archiving_fills_files_in_list_order_and_updates_lists() {
     plan.iter().for_each(|orders| archive_orders(&mut shard, &mut files, orders));
     index.update(shard.snapshot());
     assert_eq!((list(&index), shard.has_finished_sales(TWO_DAYS_LATER)), (Vec::new(), false));
-    // The two replicas must agree although their storage differs: `shard` reuses the pages that archiving
-    // released, while `loaded` starts without free pages.
+    // Restore the orders on two replicas whose memory layouts differ, and check that they still agree.
+    // `shard` reuses the memory pages that archiving released, while `loaded` has no free pages.
     let mut loaded = reload_from_snapshot(&shard);
     let restores = files
         .restore_commands(&shard)

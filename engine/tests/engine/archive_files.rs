@@ -4,8 +4,7 @@ use engine::archive::{ArchiveFile, ArchiveFileId, ArchiveOrders, ArchivedOrder, 
 use engine::{Command, Shard, codec};
 
 /// Holds every version of every file that was written. Each version is a list of encoded orders, with `None`
-/// for a removed order. The `checksum` in a file's id is not a real checksum, but the index in the outer
-/// vector.
+/// for a removed order. A version's index in the outer vector is stored in the `checksum` field of its id.
 #[derive(Default)]
 pub(crate) struct FakeArchiveFiles(Vec<Vec<Option<Vec<u8>>>>);
 

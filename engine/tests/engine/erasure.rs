@@ -42,9 +42,9 @@ fn every_kind_of_event_is_redacted_for_the_erased_buyer_only() {
     assert_eq!(kinds.len(), 4);
 }
 
-/// The test erases a buyer who has reached the per-buyer limit of idempotency keys. A shared placeholder
-/// buyer inherits the keys and orders of all erased buyers, so it reaches the limit too. Its orders must
-/// still be refundable.
+/// An erased buyer's orders must stay refundable. Erasure moves a buyer's orders and idempotency keys to one
+/// shared placeholder buyer. This test erases a buyer who is at the per-buyer limit of keys, so the
+/// placeholder is at the limit too.
 #[test]
 fn keys_of_erased_buyers_do_not_block_refunds() {
     let mut shard = Shard::new(ShardId(0));

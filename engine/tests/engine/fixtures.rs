@@ -222,9 +222,8 @@ pub(crate) fn take_decoded_events(shard: &mut Shard) -> Vec<Event> {
     events.collect::<Result<_, _>>().expect("every event should decode")
 }
 
-/// Fills in a payment's amount if it is missing, so that responses can be compared. A payment that was
-/// started under state machine version 1 stores no amount until its reservation is edited. Clients cannot see
-/// this difference.
+/// Fills in a payment's amount if it is missing, so that tests can compare responses across state machine
+/// versions. Version 1 starts payments without a stored amount, which clients cannot notice.
 pub(crate) fn with_payment_amount(mut response: ShardResponse) -> ShardResponse {
     if let ShardResponse::Reservation(view) = &mut response
         && let Some(payment) = &mut view.payment

@@ -50,8 +50,8 @@ fn reads_format_1_snapshot_with_payments() {
     assert!(loaded.payment_tasks(None).eq(shard.payment_tasks(None)));
 }
 
-/// Under state machine version 1, this release must compute the same bytes and hash as the previous release,
-/// because replicas of both run together during an upgrade.
+/// The outbox is the shard's queue of undelivered events. Under state machine version 1, this release must
+/// produce the same snapshot bytes and hash as the previous one, because both run together during an upgrade.
 #[test]
 fn reads_format_1_snapshot_with_outbox() {
     let stored = read_sample("snapshot-1-outbox.hex", || snapshot_chunks(&shard_with_outbox()));
@@ -98,8 +98,8 @@ fn reads_format_1_batch_with_waiting_list_commands() {
     assert_eq!(codec::decode(&stored[0]), Ok(batch));
 }
 
-/// The state hash also pins the queue order that a shuffle seed produces, and the ids of the reservations
-/// that a waitlist creates for its buyers.
+/// The state hash covers the order of a shuffled queue, and the ids of the reservations that a waitlist
+/// creates for its buyers. This sample therefore also pins how both are computed.
 #[test]
 fn reads_format_1_snapshot_with_waiting_lists() {
     let shard = sample_waiting_lists::shard();

@@ -29,7 +29,8 @@ use crate::{sample_shards, sample_waiting_lists};
 const ALLOCATION_PER_INPUT_BYTE_MAX: usize = 128;
 /// The memory that a decoder may allocate regardless of the input size.
 const BASE_ALLOCATION_BYTES: usize = 32 * 1_024;
-/// The snapshot loader's extra allowance, for an empty shard's indexes and the first chunks of its arrays.
+/// Extra memory that the snapshot loader may use, because even a small shard allocates its indexes and the
+/// first chunk of each array.
 const LOADER_ALLOCATION_BYTES: usize = 512 * 1_024;
 
 #[test]
@@ -134,8 +135,9 @@ fn restoring_an_arbitrary_order_never_panics() {
     });
 }
 
-/// The decoder picks its allocation limit by input length. Valid input must decode even in the worst case.
-/// That case is a batch of the smallest command, with a length near a point at which the limit changes.
+/// The decoder picks its allocation limit by input length. Valid input must decode even in the worst case. A
+/// batch of the smallest command needs the most memory per input byte, so this test decodes such batches at
+/// lengths just below and above each step of the limit.
 #[test]
 fn smallest_commands_decode_at_any_batch_length() {
     let smallest =
@@ -172,7 +174,8 @@ fn fuzz_decoder(samples: &[Vec<u8>], try_decode: impl Fn(&[u8]) -> bool) {
     assert!(rejections > 0, "no input was rejected");
 }
 
-/// Runs `decode` and asserts that its peak memory stays within the common allowance plus `extra_bytes`.
+/// Runs `decode` and asserts that its peak memory stays within the limit for the size of `bytes`, plus
+/// `extra_bytes`.
 fn decode_within_memory_limit<T>(
     bytes: &[u8],
     extra_bytes: usize,

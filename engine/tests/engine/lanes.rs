@@ -28,7 +28,7 @@ enum Action {
     },
     Cancel(Index),
     Confirm(Index),
-    /// Starts a transfer from lane `from` to lane `(from + distance) % LANES`.
+    /// Starts a transfer from lane `from` to lane `(from + distance) % LANE_COUNT`.
     SendUnits {
         from: u16,
         distance: u16,
@@ -40,8 +40,7 @@ enum Action {
     AdjustStock(StockChange),
     Pause(bool),
     SetBuyerLimit(u32),
-    /// Delivers an earlier version of the sale terms (price, limits and so on) to the lanes other than lane
-    /// 0.
+    /// Sends the sale terms (price, limits and so on) from an earlier edit to all lanes except lane 0.
     ResyncTerms(Index),
     ReloadFromSnapshot(u16),
 }
@@ -132,8 +131,9 @@ impl LanesAndModel {
         apply_checked(&mut self.lanes[usize::from(lane)], command)
     }
 
-    /// Runs a command in a lane and in the model, and compares the outcomes. Skips the model if the lane has
-    /// too few units for the command. Returns whether the command succeeded.
+    /// Runs a command in a lane and in the model, and compares the outcomes. Returns whether the command
+    /// succeeded. If the lane has too few units for the command, the model is skipped: it holds the stock of
+    /// all lanes, so it might accept the command.
     fn apply_and_compare(&mut self, lane: u16, command: Command, model_command: Command) -> bool {
         let outcome = comparable_outcome(self.apply_to_lane(lane, command));
         if !matches!(outcome, Outcome::Refused(Refusal::SoldOut { .. } | Refusal::StockCommitted { .. })) {
@@ -147,8 +147,8 @@ impl LanesAndModel {
         self.edit(put(LANE_COUNT), put(1));
     }
 
-    /// Edits the product as the server does: reports every lane's stock counts to lane 0, edits lane 0, and
-    /// copies lane 0's terms to the other lanes.
+    /// Edits the product as the server does. Lane 0 owns the terms, so it first receives every lane's stock
+    /// counts and then applies the edit. Finally its terms are copied to the other lanes.
     fn edit(&mut self, command: Command, model_command: Command) {
         let reports = self.lane_views().iter().map(LaneUsage::from).collect();
         self.apply_to_lane(0, Command::ReportLanes(self.product_id.clone(), reports));

@@ -160,8 +160,8 @@ fn hold_gets_a_deadline_when_the_clock_is_at_its_maximum() {
     assert_eq!(test_shard.shard.next_deadline(), None);
 }
 
-/// A shard with many buyers loads the records that a batch needs into the CPU cache in advance. The outcomes
-/// must equal those of applying the commands one at a time.
+/// A shard with many buyers prefetches: before it applies a batch, it loads the batch's records into the CPU
+/// cache. The outcomes must equal those of applying the commands one at a time.
 #[test]
 fn prefetching_does_not_change_outcomes() {
     const BUYER_COUNT: u32 = 20_000;

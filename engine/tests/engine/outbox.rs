@@ -1,7 +1,8 @@
 //! Tests a shard's event consumers against a model that keeps every event and one cursor per consumer.
 //!
-//! The shard hands its events to a journal, which a real node stores in files. Each test starts under state
-//! machine version 1, where the shard's state also stores the events. Some tests then activate version 2.
+//! The shard hands its events to a journal, an event log that a real node stores in files. Each test starts
+//! under state machine version 1, where the shard's state also stores the events. Some tests then activate
+//! version 2.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,7 +32,8 @@ struct ShardAndModel {
 struct Consumer {
     cursor: u64,
     replay_count: u32,
-    /// The journal must contain the events after this sequence number. A replay can move `cursor` below it.
+    /// The journal must contain the events after this sequence number. It is separate from `cursor`, because
+    /// a replay can move `cursor` back to events that the journal never received.
     journal_required_after: u64,
 }
 
@@ -43,7 +45,8 @@ enum Action {
     /// Acknowledges a percentage of a consumer's pending events. The fields are the consumer and the
     /// percentage.
     Acknowledge(u8, u64),
-    /// Acknowledges all events with an outdated replay count, as if sent before the consumer's last replay.
+    /// Acknowledges all events, but with an outdated replay count. This imitates an acknowledgement that was
+    /// delayed until after a replay.
     AcknowledgeLate(u8),
     /// Moves a consumer's cursor to a percentage of all events. The fields are the consumer and the
     /// percentage.
@@ -51,8 +54,8 @@ enum Action {
     Unsubscribe(u8),
     /// Activates state machine version 2, in a batch that has one event before and one after the activation.
     UpgradeStateMachineToV2,
-    /// Restarts from a snapshot. Under state machine version 1 it also clears the journal, to imitate a node
-    /// of the previous release.
+    /// Restarts from a snapshot. Under state machine version 1 it also clears the journal, to imitate an
+    /// upgrade from the previous release, which had no journal.
     Reload,
 }
 

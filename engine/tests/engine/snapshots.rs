@@ -155,8 +155,8 @@ fn duplicate_records_are_detected_after_their_last_chunk() {
         repeated.insert(index, chunks[index].clone());
         assert_eq!(load_chunks(&repeated).err(), Some(Error::DuplicateId), "section {tag}");
     }
-    // Use a shard whose idempotency keys all have the same age. Otherwise the repeated chunk would be refused
-    // as out of order, not as a duplicate.
+    // Tag 7 is idempotency records, which must be in order of age. Use a shard whose records all have the
+    // same age, so that the repeated chunk is refused as a duplicate and not as out of order.
     let mut chunks = crate::sample_shards::snapshot_chunks(&shard_with_orders(2));
     let index = chunks.iter().position(|chunk| chunk[1] == 7).expect("the shard has idempotency records");
     chunks.insert(index, chunks[index].clone());
@@ -183,8 +183,8 @@ fn shard_with_orders(count: u32) -> Shard {
 }
 
 /// A shard that is loaded from a snapshot builds its indexes in bulk, and must behave like the original. The
-/// test uses enough orders that each kind of record spans several chunks. The indexes are partitioned, and
-/// each partition also gets several entries.
+/// test uses enough orders that each kind of record spans several chunks, and that each partition of an index
+/// gets several entries.
 #[test]
 fn indexes_built_in_bulk_answer_like_those_built_by_commands() {
     const ORDER_COUNT: u32 = 7_000;

@@ -134,8 +134,8 @@ fn shuffle_command(seed: u128) -> Command {
     waiting_list_command(WaitingListCommand::Shuffle { queue: 0, seed: seed.to_le_bytes() })
 }
 
-/// Returns a shard whose queue is paused and has just reached its opening time. `buyers` buyers joined the
-/// queue before that time.
+/// Returns a shard whose queue is paused and has just reached its opening time. `buyer_count` buyers joined
+/// the queue before that time.
 fn shard_at_queue_opening(buyer_count: u32) -> TestShard {
     let settings = QueueSettings { opens_at: Some(OPENS_AT), paused: true, ..queue_settings(MANY_BUYERS) };
     let mut test_shard =
@@ -393,7 +393,7 @@ fn every_order_of_four_buyers_is_equally_likely() {
             .or_default() += 1;
     }
     assert_eq!(counts.len(), 24);
-    // With 23 degrees of freedom, a fair shuffle exceeds this once in a thousand sets of seeds.
+    // A fair shuffle exceeds 49.7 (23 degrees of freedom) with a probability of 0.001.
     assert!(chi_square(counts.values(), 200.0) < 49.7, "{counts:?}");
 }
 
@@ -408,7 +408,7 @@ fn position_does_not_depend_on_the_time_of_arrival() {
         counts[decile(number)]
             [decile(test_shard.queue_entry(number).entries_ahead.expect("the order is known"))] += 1;
     }
-    // With 81 degrees of freedom, a fair shuffle exceeds this for one seed in a thousand.
+    // A fair shuffle exceeds 126.1 (81 degrees of freedom) with a probability of 0.001.
     assert!(chi_square(counts.as_flattened(), f64::from(MANY_BUYERS) / 100.0) < 126.1, "{counts:?}");
 }
 

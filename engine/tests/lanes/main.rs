@@ -23,9 +23,9 @@ fn cancelling_buyer(home_lane: u16, quantity: u32) -> BuyerPlan {
     BuyerPlan { home_lane, quantity, cancels: true }
 }
 
-/// A unit is released on one lane just before another unit is reserved on a different lane. Reading the lanes
-/// one after another can then find no units, although a unit was available at all times. The product must not
-/// be reported as sold out.
+/// A unit is released on one lane just before another unit is reserved on a different lane. A task that reads
+/// the lanes one after another can then find no units, although a unit was available at all times. The
+/// product must not be reported as sold out.
 #[test]
 fn product_is_not_reported_sold_out_when_stock_changes_between_lane_reads() {
     let buyers = vec![cancelling_buyer(1, 1), reserving_buyer(0, 1), reserving_buyer(1, 1)];

@@ -27,9 +27,9 @@ pub(crate) struct Scenario {
     pub(crate) stock: u64,
     pub(crate) lane_count: u16,
     pub(crate) buyers: Vec<BuyerPlan>,
-    /// The total number of responses to transfer commands that may be lost.
+    /// The maximum number of responses to transfer commands that are lost.
     pub(crate) lost_responses_max: u8,
-    /// The total number of times that a new coordinator may take over.
+    /// The maximum number of times that a new coordinator takes over.
     pub(crate) failovers_max: u8,
 }
 
@@ -170,7 +170,8 @@ impl SystemState {
                 .filter(|_| self.lost_responses_left > 0)
                 .map(Transition::LoseResponse),
         );
-        // A failover is explored only during a transfer. At any other time, it would only repeat reads.
+        // Failovers are explored only during a transfer. At other times, the new coordinator would just
+        // repeat the old one's reads.
         transitions.extend(
             (self.failovers_left > 0 && !self.pending_transfers.is_empty()).then_some(Transition::Failover),
         );
@@ -346,8 +347,8 @@ fn product_id() -> ProductId {
     parse_valid(PRODUCT_ID)
 }
 
-/// Returns the view of the shard's lane with the stock version set to 0. No decision depends on the version.
-/// Clearing it makes more states equal, so the tests have fewer states to explore.
+/// Returns the view of the shard's lane, with the stock's change counter (`version`) set to 0. No decision
+/// depends on that counter, and clearing it leaves fewer distinct states to explore.
 fn lane_view(shard: &Shard) -> LaneView {
     let mut view = shard.lane_view(&product_id()).expect("the lane exists");
     view.stock.version = 0;

@@ -20,8 +20,8 @@ pub(crate) struct Archiver {
 }
 
 impl Archiver {
-    /// Plans the archive files for the products that were archived by the time `archived_by`. Returns one
-    /// line of output per file.
+    /// Groups the orders of finished sales into files, without writing them. A sale counts as finished if its
+    /// product got the status "archived" at or before `archived_by`. Returns one line of output per file.
     pub(crate) fn plan(&mut self, shard: &Shard, archived_by: UnixMillis) -> Vec<String> {
         self.plan = shard.snapshot().into_archive_files(archived_by).collect();
         assert!(self.plan.is_empty() || shard.has_finished_sales(archived_by), "the node would not plan");

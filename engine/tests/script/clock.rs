@@ -6,7 +6,6 @@ use engine::{DurationMillis, UnixMillis};
 const DAY_ZERO_MS: u64 = 1_795_737_600_000;
 const DAY_MS: u64 = 86_400_000;
 
-/// Parses a time of day.
 pub(crate) fn parse_time(text: &str) -> Option<UnixMillis> {
     let (clock, days) = match text.split_once('+') {
         Some((clock, days)) => (clock, days.strip_suffix('d')?.parse::<u64>().ok()?),
@@ -28,7 +27,6 @@ fn parse_seconds_and_millis(text: &str) -> Option<(u64, u64)> {
     }
 }
 
-/// Formats a time of day.
 pub(crate) fn format_time(UnixMillis(at): UnixMillis) -> String {
     let (days, millis) = (at.saturating_sub(DAY_ZERO_MS) / DAY_MS, at.saturating_sub(DAY_ZERO_MS) % DAY_MS);
     let (seconds, rest) = (millis / 1_000, millis % 1_000);

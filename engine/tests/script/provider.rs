@@ -1,6 +1,7 @@
-//! Parses the test script steps that concern the payment provider. One kind reports the result of a provider
-//! call (`report r1 try 2 declined no-money`). The other delivers a provider event (`webhook r1 event
-//! evt-1`).
+//! Parses the test script steps that concern the payment provider. In these examples, `r1` is a reservation:
+//!
+//! - `report r1 try 2 declined no-money` reports the result of a provider call for payment attempt 2.
+//! - `webhook r1 event evt-1` delivers a provider event.
 
 use engine::RefundId;
 use engine::command::{PaymentChanged, ProviderEvent};

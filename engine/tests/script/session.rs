@@ -24,8 +24,8 @@ pub(crate) struct ScriptSession {
     now: UnixMillis,
     printed_stock: BTreeMap<ProductId, Stock>,
     printed_tasks: BTreeMap<ReservationId, Vec<String>>,
-    /// The shard's events by sequence number. The shard does not keep events, archived orders or statistics
-    /// itself, so this field and the next two store them, as a real node would.
+    /// The shard's events by sequence number. This field and the next two store data that the shard hands
+    /// over to its node in production: events, archived orders and sales statistics.
     events_by_sequence: BTreeMap<u64, Event>,
     archiver: Archiver,
     stats: BTreeMap<ProductId, SalesStats>,

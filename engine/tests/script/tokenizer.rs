@@ -1,4 +1,4 @@
-//! Splits a step (one line of a golden test script) into words, and parses the words into engine types.
+//! Splits one line of a golden test script into words, and parses the words into engine types.
 
 use std::str::FromStr;
 
@@ -15,7 +15,7 @@ pub(crate) struct CommandOptions {
     pub(crate) state_machine_version: Option<u16>,
 }
 
-/// A cursor over the words of one step. A quoted word may contain spaces.
+/// A cursor over the words of one script line. A quoted word may contain spaces.
 pub(crate) struct Tokenizer<'a> {
     step: &'a str,
     rest: &'a str,
@@ -37,7 +37,8 @@ impl<'a> Tokenizer<'a> {
         (!word.is_empty()).then_some(word)
     }
 
-    /// Converts the next word with `read`. Panics if the word is missing or invalid.
+    /// Converts the next word with `read`. If the word is missing or invalid, panics with a message that says
+    /// what was `expected`.
     pub(crate) fn parse_with<T>(&mut self, expected: &str, read: impl FnOnce(&str) -> Option<T>) -> T {
         let word = self.next_word().unwrap_or_else(|| self.panic_expected(expected));
         read(word).unwrap_or_else(|| self.panic_expected(expected))

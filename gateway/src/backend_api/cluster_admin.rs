@@ -48,9 +48,9 @@ pub trait ClusterAdmin: Send + Sync + 'static {
         deadline: Instant,
     ) -> impl Future<Output = Result<ShardSnapshot, SnapshotExportError>> + Send;
 
-    /// Takes a consistent cut for a backup. A product's stock can be split over several shards. This call
-    /// snapshots all such shards while no units move between them. Each snapshot includes every write
-    /// acknowledged before the call.
+    /// Takes snapshots of several shards for a backup, so that their stock adds up. A product's stock can be
+    /// split over several shards. This call snapshots all such shards while no units move between them. Each
+    /// snapshot includes every write acknowledged before the call.
     ///
     /// # Errors
     /// Fails if one of those shards has no leader, or its leader does not respond in time.

@@ -103,7 +103,7 @@ pub enum MoveStage {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClusterChangeError {
-    /// The change is not allowed, and nothing has changed. Contains the reason and the remedy.
+    /// The change is not allowed, and nothing has changed. The text says why, and what the operator can do.
     Refused(String),
     /// The change may or may not have been recorded. Contains the reason.
     Unavailable(String),

@@ -34,7 +34,7 @@ pub struct ImportOptions {
     pub stock: Option<u64>,
     pub opens_at: Option<String>,
     pub timezone: Option<String>,
-    /// What the file's stock column counts: `total` (including sold units) or `on-hand` (without them).
+    /// What the file's stock column counts: `total` (including sold units) or `on_hand` (without them).
     pub stock_is: Option<String>,
     pub decimal_separator: Option<String>,
     pub encoding: Option<String>,

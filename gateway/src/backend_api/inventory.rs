@@ -48,10 +48,10 @@ pub trait Inventory: Send + Sync + 'static {
         submission: CommandSubmission,
     ) -> impl Future<Output = Result<CommandResult, SubmitError>> + Send;
 
-    /// Like [`Inventory::submit`], for a command that had to wait for other work. A retry of the request may
-    /// have overtaken it and been refused, and the command must not take effect after that refusal. So this
-    /// fails with `Unavailable` if the leader refused the same idempotency key after
-    /// [`CommandSubmission::arrived_at`].
+    /// Like [`Inventory::submit`], for a command that the gateway held back after its request arrived. Fails
+    /// with `Unavailable` if the leader refused the same idempotency key after
+    /// [`CommandSubmission::arrived_at`]. In that case the client's retry was already refused, so the
+    /// original command must not take effect.
     fn submit_delayed(
         &self,
         submission: CommandSubmission,
@@ -64,8 +64,8 @@ pub trait Inventory: Send + Sync + 'static {
         submission: BatchSubmission,
     ) -> impl Future<Output = Vec<Result<CommandResult, SubmitError>>> + Send;
 
-    /// Like [`Inventory::submit`], for a command that changes an order. The order may have to be loaded from
-    /// the on-disk archive. That code has its own method to keep the future of `submit` small.
+    /// Like [`Inventory::submit`], for a command that changes an order. It loads the order from the on-disk
+    /// archive if necessary. It is a separate method so that the loading does not enlarge `submit`'s future.
     fn submit_for_order(
         &self,
         submission: CommandSubmission,
@@ -128,8 +128,8 @@ pub trait Inventory: Send + Sync + 'static {
         limit: usize,
     ) -> Vec<Arc<ProductView>>;
 
-    /// Waits until this node's product cache and its reservation and order lists reflect the shard's events
-    /// up to `sequence`. Returns `None` if the node stops.
+    /// Waits until this node's product cache and its lists of reservations and orders reflect the shard's
+    /// events up to `sequence`. Returns `None` if the node stops.
     fn wait_for_event_sequence(
         &self,
         shard: ShardId,
@@ -140,8 +140,8 @@ pub trait Inventory: Send + Sync + 'static {
     /// because each call consumes the changes. Cancel safe.
     fn next_changes(&self) -> impl Future<Output = StateChanges> + Send;
 
-    /// Reads up to `limit` events after `position` from this node's journal (the files that hold a shard's
-    /// events). The result includes internal events, which must not be published.
+    /// Reads up to `limit` of the shard's events after `position` from this node's disk. The result includes
+    /// internal events, which must not be published.
     ///
     /// # Errors
     /// Fails if some of the events are no longer retained, or if the replica is unavailable.

@@ -4,7 +4,7 @@ pub use engine::lists::{ListFilter, ListPage};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{OrderId, ReservationId};
 
-/// Reads lists from any replica of each shard, so results can be about a second out of date.
+/// Reads from any replica of each shard, so results can be about a second out of date.
 pub trait ListReader: Send + Sync + 'static {
     /// Returns a page of reservations, newest first, starting after `after`.
     fn list_reservations(

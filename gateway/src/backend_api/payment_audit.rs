@@ -1,5 +1,5 @@
-//! The payment section of the audit report, which recounts the cluster's stock, orders and payments. It
-//! covers only payments made through the payment provider.
+//! The payment section of the report that `GET /v1/audit` returns. The section covers only payments made
+//! through the payment provider.
 
 use engine::snapshot::{CappedList, OpenAlarms, PaymentStats};
 use engine::{snapshot, view};

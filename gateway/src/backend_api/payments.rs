@@ -6,8 +6,8 @@ use std::time::Instant;
 use bytes::Bytes;
 use engine::{AccountName, AmountLimits, BuyerId, Currency};
 
-/// The backend's integration with a payment provider such as Stripe. It also exists when no provider is
-/// configured.
+/// The backend's integration with a payment provider such as Stripe. A backend without a provider implements
+/// it too, and returns `false` from [`Self::is_configured`].
 pub trait PaymentProvider: Send + Sync + 'static {
     fn is_configured(&self) -> bool;
 

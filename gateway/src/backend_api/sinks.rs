@@ -8,8 +8,8 @@ use futures_util::future::BoxFuture;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// Administers the configured webhooks and sinks. Only operator routes call this trait, so the cost of boxing
-/// its futures does not matter.
+/// Administers the configured webhooks and sinks. The futures are boxed, which is cheap enough because only
+/// operators' requests call this trait.
 pub trait SinkAdmin: Send + Sync + 'static {
     /// Returns the status of every webhook and sink, on all shards.
     fn status(&self) -> BoxFuture<'_, Vec<SinkStatus>>;
@@ -87,6 +87,6 @@ pub enum ReplayError {
     NotFound,
     /// A shard refused to move its cursor.
     Refused(Refusal),
-    /// A shard is unavailable, or the files that store its events are.
+    /// A shard or its event files are unavailable.
     Submit(SubmitError),
 }

@@ -10,8 +10,8 @@ use futures_util::future::BoxFuture;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// The source of live statistics. An implementation must work without a quorum, and serving many callers must
-/// cost little more than serving a single caller.
+/// The source of live statistics. An implementation must work without a Raft quorum. Serving many callers
+/// must cost little more than serving one.
 pub trait StatsSource: Send + Sync + 'static {
     /// Returns the statistics. Their `sale` field covers the product group `group`, or all products if
     /// `group` is `None`. Returns `None` if the group has no products.
@@ -69,7 +69,7 @@ pub struct QueueTotals {
     pub active: u64,
     /// The number of admissions so far, not counting those made manually by an operator.
     pub admitted_total: u64,
-    /// The number of admissions that ended without a hold or an order although units were free.
+    /// The number of admitted buyers who neither reserved nor bought anything although units were available.
     pub no_show_total: u64,
 }
 

@@ -33,8 +33,8 @@ pub trait WaitingListBackend: Send + Sync + 'static {
 
     /// Returns the public document with which anyone can recompute a draw. Call this only after the draw has
     /// published the hash of its entries and stock. The document includes the beacon's signature and the
-    /// winners if and only if `draw` is done. Returns `None` if this node's replica does not have the draw in
-    /// the state that `draw` describes.
+    /// winners if and only if `draw` is done. Returns `None` if this node's replica lacks the draw, or has it
+    /// in a different state than `draw`.
     ///
     /// Implementations build the document outside the async runtime and cache it. The build can outlast a
     /// request's timeout, so dropping the future must not stop it.

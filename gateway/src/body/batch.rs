@@ -112,7 +112,7 @@ impl AttemptBody<'_> {
     }
 }
 
-/// A string, or an integer as its decimal digits, because many shops have numeric user and product ids.
+/// A JSON string or integer, stored as text. Integers are accepted because many shops have numeric ids.
 struct StringOrInteger<'a>(Cow<'a, str>);
 
 impl StringOrInteger<'_> {
@@ -164,8 +164,8 @@ impl JsonBody for AttemptBody<'_> {
     ];
 }
 
-/// An attempt with a valid product id. Errors in the other fields are stored and reported later, because a
-/// rate limit error takes precedence over them.
+/// An attempt with a valid product id. Errors in the other fields are stored, because the caller reports them
+/// only if the attempt passes the rate limits.
 pub(crate) struct BatchAttempt<'a> {
     pub(crate) product: ProductId,
     pub(crate) buyer: Result<BuyerId, Problem>,

@@ -29,7 +29,8 @@ pub(crate) trait JsonBody {
     /// Returns the description of a field's valid values.
     fn describe_valid_values(name: &str) -> &'static str {
         let name = if name.starts_with("metadata.") { "metadata" } else { name };
-        // The items of a list share a description: `charges[2].type` uses the description of `charges.type`.
+        // Remove list indexes, because all items of a list share a description. For example,
+        // `charges[2].type` is looked up as `charges.type`.
         let name: String = name.split(['[', ']']).step_by(2).collect();
         Self::FIELDS
             .iter()
@@ -130,7 +131,8 @@ fn field_list<T: JsonBody>() -> String {
     if names.is_empty() { "no fields".to_owned() } else { names.join(", ") }
 }
 
-/// A `T` that was deserialized from a JSON object. By default, serde also accepts an array for a struct.
+/// A `T` that can be deserialized only from a JSON object. Without this wrapper, serde would also accept an
+/// array for a struct.
 pub(super) struct JsonObject<T>(pub(super) T);
 
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for JsonObject<T> {

@@ -107,7 +107,7 @@ impl PaymentDetailsBody {
         let return_url: Option<ReturnUrl> =
             Self::parse_optional_field("return_url", self.return_url.as_deref())?;
         Self::check_field("return_url", return_url.as_deref().is_none_or(is_return_url))?;
-        // Checkout pages send the input field unchanged, so it may be empty or have surrounding spaces.
+        // Checkout pages send the email exactly as typed, so trim it and treat an empty one as absent.
         let email = self.receipt_email.as_deref().map(str::trim).filter(|email| !email.is_empty());
         let receipt_email: Option<EmailAddress> = Self::parse_optional_field("receipt_email", email)?;
         Self::check_field("receipt_email", email.is_none_or(is_email_address))?;
@@ -122,9 +122,9 @@ impl PaymentDetailsBody {
     }
 }
 
-/// Rejects an id that was sent in the wrong field. The payment provider would report it as an unknown card,
-/// which would use up one of the buyer's limited payment attempts. Also rejects a card number, which must
-/// never reach the log or the provider's error message.
+/// Rejects a confirmation token sent as a payment method, and the reverse. The payment provider would report
+/// an unknown card, which would use up one of the buyer's limited payment attempts. Also rejects a card
+/// number, which must never reach the log or the provider's error message.
 fn check_payment_method(method: &str, is_token_field: bool) -> Result<(), Problem> {
     let is_card_number = method.chars().all(|c| c.is_ascii_digit() || c == '-') && method.len() >= 12;
     let detail = match is_token_field {

@@ -114,8 +114,8 @@ pub(crate) struct ValidatedProduct {
 }
 
 impl ValidatedProduct {
-    /// Returns whether the request has only [`SaleTerms`] (name, price, limits and so on), so that it need
-    /// not be merged with the stored product.
+    /// Returns whether the request has only [`SaleTerms`] (name, price, limits and so on). Such a request
+    /// need not be merged with the stored product.
     pub(crate) fn has_only_terms(&self) -> bool {
         matches!(
             self,
@@ -232,8 +232,8 @@ impl ProductBody {
         })
     }
 
-    /// Rejects read-only fields in a body without `id`. Such a body was not copied from a response, so the
-    /// client expects every field to take effect.
+    /// Rejects read-only fields in a body without `id`. Responses always include `id`, so such a body was not
+    /// copied from one. Its sender expects every field to take effect, so none may be silently ignored.
     fn reject_read_only_fields(&self) -> Result<(), Problem> {
         let fields = [
             ("status", self.status),
@@ -316,8 +316,9 @@ fn parse_hold_duration(seconds: Option<u64>, payment: PaymentMode) -> Result<Dur
     Ok(DurationMillis::from_secs(seconds))
 }
 
-/// Parses the times at which the sale opens and closes. `opens_at` defaults to the Unix epoch, not to the
-/// current time. The sale then opens immediately despite clock skew, and a repeated `PUT` changes nothing.
+/// Parses the times at which the sale opens and closes. `opens_at` defaults to the Unix epoch. With the
+/// current time as the default, clock skew could delay the opening, and a repeated `PUT` would change the
+/// product.
 fn parse_sale_window(
     opens_at: Option<&str>,
     closes_at: Option<&str>,

@@ -28,7 +28,7 @@ pub(crate) async fn read(body: Body, limits: BodyLimits) -> Result<Bytes, Proble
         return Err(payload_too_large(BODY_ERROR_SUBJECT, limits.bytes_max));
     }
     let mut collecting = pin!(collect_frames(body, limits.bytes_max));
-    // The body usually arrives with the headers, so poll once before setting a timer.
+    // Poll once first, to avoid the cost of a timer. The body has usually arrived with the headers.
     if let Poll::Ready(bytes) = poll_fn(|context| Poll::Ready(collecting.as_mut().poll(context))).await {
         return bytes;
     }

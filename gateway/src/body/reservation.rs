@@ -97,8 +97,8 @@ impl JsonBody for PurchaseBody {
 
 impl PurchaseBody {
     pub(crate) fn validate(self) -> Result<(ReservationFields, Option<PaymentDetails>), Problem> {
-        // `PurchaseBody` repeats the fields of `ReservationBody` and `PaymentDetailsBody`, because serde's
-        // `flatten` does not reject unknown fields.
+        // `PurchaseBody` repeats the fields of `ReservationBody` and `PaymentDetailsBody`. Embedding them
+        // with serde's `flatten` would stop unknown fields from being rejected.
         let reservation =
             ReservationBody { quantity: self.quantity, reference: self.reference, metadata: self.metadata };
         let payment = PaymentDetailsBody {

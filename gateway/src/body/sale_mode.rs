@@ -18,9 +18,9 @@ use crate::{schemas, time};
 
 const ADMISSION_SECONDS_DEFAULT: u64 = 300;
 const DRAW_DELAY_SECONDS_DEFAULT: u64 = 300;
-/// A beacon, which publishes a random value in numbered rounds, decides each draw. With the public beacon,
-/// the deciding round must be at least this long after the draw closes. That leaves time to publish and save
-/// a hash of the draw's entries and stock before the random value is known.
+/// The minimum time between the close of a draw and the publication of the random value that decides it. The
+/// minimum applies if the value comes from the public randomness beacon (drand). It leaves time to publish
+/// and save a hash of the draw's entries and stock before anyone knows the value.
 const PUBLIC_DRAW_DELAY_SECONDS_MIN: u64 = 60;
 pub(crate) const DRAW_DELAY_SECONDS_MAX: u64 = 7 * 86_400;
 

@@ -57,7 +57,8 @@ pub(super) fn deserialize_integer_or_null<'de, D: Deserializer<'de>, T: TryFrom<
     Ok(number.map(|Integer(number)| number))
 }
 
-/// Like [`deserialize_integer_or_null`], but distinguishes null from an omitted field, as [`deserialize_some`] does.
+/// Like [`deserialize_integer_or_null`], but distinguishes `null` from an omitted field, as
+/// [`deserialize_some`] does.
 pub(super) fn deserialize_some_integer<'de, D, T>(deserializer: D) -> Result<Option<Option<T>>, D::Error>
 where
     D: Deserializer<'de>,

@@ -134,8 +134,8 @@ impl ChallengeEnforcer {
         Err(self.challenge_required(detail, ClientChallenge::ProofOfWork(challenge)))
     }
 
-    /// Verifies a CAPTCHA token. A success is cached, because the client may retry the request and the
-    /// CAPTCHA service accepts each token only once.
+    /// Verifies a CAPTCHA token and caches a success. Without the cache, a client's retry would fail, because
+    /// the CAPTCHA service accepts each token only once.
     async fn enforce_captcha(
         &self,
         verifier: &Arc<dyn CaptchaVerifier>,

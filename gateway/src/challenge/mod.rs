@@ -5,7 +5,7 @@
 //! key) and the expiry time. Any node can therefore verify another node's challenge. A replayed solution can
 //! only repeat the request that the challenge was issued for.
 //!
-//! An external CAPTCHA service ([`crate::port::CaptchaVerifier`]) can replace the proof of work.
+//! An external CAPTCHA service ([`crate::backend_api::CaptchaVerifier`]) can replace the proof of work.
 
 mod enforcer;
 mod proof_of_work;

@@ -13,7 +13,7 @@ pub(crate) struct ChallengeScope<'a> {
     /// Included because one idempotency key can name different requests on different routes.
     pub(crate) route: &'static str,
     pub(crate) buyer: &'a BuyerId,
-    /// The product's id or, for a request to join a queue, the id of the queue's product group.
+    /// A queue covers a whole product group, so a request to join a queue uses the group's id.
     pub(crate) product: &'a ProductId,
     pub(crate) idempotency_key: &'a IdempotencyKey,
 }

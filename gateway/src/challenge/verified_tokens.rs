@@ -14,8 +14,8 @@ const TTL: Duration = Duration::from_mins(10);
 
 /// Node-local set of the requests whose CAPTCHA token was verified recently.
 pub(super) struct VerifiedTokens {
-    /// Maps each id to its expiry time. Reuses the rate limiter's table because that table has a fixed
-    /// capacity.
+    /// Maps each verification id to its expiry time. The rate limiter's table type is used here because its
+    /// fixed capacity bounds the memory use.
     expiries: RateTable,
     hasher: KeyHasher,
     started_at: Instant,
@@ -32,7 +32,7 @@ impl Default for VerifiedTokens {
 }
 
 impl VerifiedTokens {
-    /// Returns whether `id`, which identifies a request and its token, was verified recently.
+    /// Returns whether the request and token that `id` identifies were verified recently.
     pub(super) fn contains(&self, id: Uuid) -> bool {
         self.contains_at(self.started_at.elapsed(), id)
     }

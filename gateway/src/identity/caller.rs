@@ -138,7 +138,7 @@ impl Authenticator {
         headers: &HeaderMap,
         required: Role,
     ) -> Result<ApiTokenCaller, Problem> {
-        // An endpoint for viewers only reads, so it may filter by the placeholder id of erased buyers.
+        // Erased buyers share one placeholder id. Viewer endpoints only read, so they may filter by that id.
         let Caller { role, buyer } = if required == Role::Viewer {
             self.authenticate(headers)
         } else {
@@ -152,8 +152,8 @@ impl Authenticator {
         }
     }
 
-    /// Requires any API token of this cluster. JWTs are ignored, because the calling endpoints have no rate
-    /// limit and even rejecting a JWT would cost a signature check.
+    /// Requires any API token of this cluster. Ignores JWTs, because checking a signature is expensive and
+    /// the endpoints that call this have no rate limit.
     pub(crate) fn require_api_token(&self, headers: &HeaderMap) -> Result<(), Problem> {
         let role = self.tokens.role_from_headers(headers);
         role.map(|_| ()).ok_or_else(|| unauthenticated_problem("a token with the viewer role is required"))
@@ -255,7 +255,7 @@ fn parse_buyer_id_header(headers: &HeaderMap) -> Result<Option<BuyerId>, Problem
     buyer.map(Some).ok_or_else(|| Problem::invalid_field("Buyer-Id", BuyerId::EXPECTED))
 }
 
-/// Validates the `buyer_id` of one request in a batch. It is trimmed as HTTP trims a header value.
+/// Validates the `buyer_id` of one request in a batch. The id is trimmed as HTTP trims a header value.
 pub(crate) fn parse_buyer_id_field(text: Option<&str>) -> Result<BuyerId, Problem> {
     let buyer = text.and_then(|buyer| BuyerId::new(buyer.trim_matches([' ', '\t'])).ok());
     let buyer = buyer.ok_or_else(|| Problem::invalid_field("buyer_id", BuyerId::EXPECTED))?;

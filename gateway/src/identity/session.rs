@@ -68,7 +68,7 @@ impl SessionSigner {
         (Session { role, expires_at }, cookies)
     }
 
-    /// Returns a `SetCookie` that deletes each of this cluster's session cookies in the request.
+    /// Returns one deleting `SetCookie` for each session cookie of this cluster that the request carries.
     pub(crate) fn deletion_cookies(&self, headers: &HeaderMap) -> Vec<SetCookie> {
         let names = self.keys.iter().map(|(_, key)| self.cookie_name(key));
         let present = names.filter(|name| find_cookie(headers, name).is_some());
@@ -94,8 +94,8 @@ impl SessionSigner {
     }
 
     /// Returns a cookie name derived from the cluster name and the token. Cookies ignore ports, so clusters
-    /// on one host need different cookie names. The cluster name alone is not enough, because local
-    /// development clusters all have the same name.
+    /// on one host need different cookie names. Local development clusters all have the same cluster name, so
+    /// only their tokens tell them apart.
     fn cookie_name(&self, key: &hmac::Key) -> String {
         format!("{COOKIE_PREFIX}{}", &self.sign(key, "name")[..8])
     }

@@ -33,7 +33,8 @@ impl Role {
     }
 
     /// Returns the caller name under which this role's idempotency keys are stored. A buyer's keys are stored
-    /// under the buyer's id. The name contains a space, so it cannot collide with a buyer id.
+    /// under the buyer's id instead. The two cannot collide, because this name contains a space and a buyer
+    /// id never does.
     pub(crate) fn principal(self) -> &'static str {
         match self {
             Role::Viewer => "role viewer",

@@ -10,10 +10,10 @@ const ADJUST_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Chooses a retry delay at which most retries succeed.
 ///
-/// Rejecting a request is cheap but not free, so enough clients retrying every second would use all
-/// capacity and none would be served. The delay grows by one second while rejections are too frequent
-/// relative to served requests. It halves once there is spare capacity, so that capacity does not sit idle.
-/// This resembles TCP congestion control.
+/// Rejecting a request is cheap but not free. If enough clients retried every second, rejections would use
+/// all capacity and no client would be served. The delay therefore grows by one second while rejections are
+/// too frequent relative to served requests. The delay halves once there is spare capacity, so that capacity
+/// does not sit idle. This resembles TCP congestion control.
 pub(crate) struct AdaptiveBackoff {
     /// Target number of served requests per rejection.
     served_per_rejection: usize,
@@ -125,7 +125,7 @@ mod tests {
         rejected_count: usize,
     }
 
-    /// Simulates `secs` seconds in which `buyer_count` arrive during the first second and honor `Retry-After`.
+    /// Simulates `secs` seconds. `buyer_count` buyers arrive during the first second and honor `Retry-After`.
     /// With `is_closed_loop`, a served buyer immediately sends another request.
     fn simulate(
         backoff: &AdaptiveBackoff,

@@ -73,7 +73,7 @@ fn print_check_timings() {
 /// machine.
 fn nanos_per_check(limiter: &Limiter, client_count: u32, headers: &HeaderMap) -> f64 {
     const CHECK_COUNT: u32 = 2_000_000;
-    // The stride is coprime to `client_count`, so it visits every client, in an order that defeats prefetching.
+    // The large stride defeats CPU prefetching. It is coprime to `client_count`, so it visits every client.
     let mut client = 0;
     let elapsed = cpu_time_of(|| {
         for _ in 0..CHECK_COUNT {

@@ -26,8 +26,8 @@ use crate::problem::{ErrorCode, Problem, ProblemExtension};
 /// Name of the per-client connection limit in metrics and error responses.
 const CONNECTION_LIMIT_NAME: &str = "connections";
 
-/// Maximum concurrent payment provider webhooks per client address. The provider sends from about a dozen
-/// addresses, completes each request within milliseconds and retries rejected ones.
+/// Maximum concurrent payment provider webhooks per client address. This is enough for the provider, which
+/// sends from about a dozen addresses, completes each request within milliseconds and retries rejected ones.
 const WEBHOOKS_PER_CLIENT_MAX: usize = 64;
 
 /// Rate and connection limits. `Default` disables them. The defaults for a real node are set in the
@@ -97,8 +97,8 @@ pub(crate) struct AdmittedRequest<'l> {
     pub(crate) client: Option<IpAddr>,
     /// Remaining per-address quota, if that limit applies.
     pub(crate) quota: Option<RemainingQuota<'l>>,
-    /// Whether the caller may ask for the request to be traced. If the HTTP listener applies rate limits,
-    /// only callers with an API token may.
+    /// Whether the caller may ask for the request to be traced. On an HTTP listener that applies rate limits,
+    /// this requires an API token.
     pub(crate) may_request_trace: bool,
 }
 
@@ -202,8 +202,8 @@ impl Limiter {
 
     fn take_global_token(&self, role: Option<Role>) -> Result<(), Problem> {
         if let Some(global) = self.global.as_ref().filter(|_| role != Some(Role::Admin)) {
-            // Use the jittered backoff: with only the bucket's delay, all rejected clients would retry at the
-            // same moment.
+            // Add a jittered backoff to `Retry-After`. If clients waited only until the token bucket refills,
+            // they would all retry at the same moment.
             global.take_token(&()).map_err(|problem| {
                 problem.with_retry_after_at_least(self.global_backoff.record_rejection())
             })?;
@@ -282,7 +282,7 @@ impl Limiter {
     }
 
     /// Records a reservation request and returns the higher of the buyer's and the client address's suspicion
-    /// levels. A level measures how far the caller exceeds `suspicious_rate`.
+    /// levels. A level measures how far the caller exceeds the `suspicious_rate` given to [`Limiter::new`].
     pub(crate) fn track_suspicion(&self, buyer: Option<&BuyerId>, client: Option<IpAddr>) -> u32 {
         let Some(suspicion) = &self.suspicion_tracker else { return 0 };
         let buyer_level = buyer.map_or(0, |buyer| suspicion.record(buyer));

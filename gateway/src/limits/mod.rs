@@ -10,7 +10,7 @@
 //!
 //! Three kinds of request are treated differently:
 //!
-//! - Status polls by buyers who wait for stock skip steps 2 to 4, and have their own limits ([`poll_limits`]).
+//! - Status polls by buyers waiting for stock skip steps 2 to 4, and have their own limits ([`poll_limits`]).
 //! - A batch request is first checked against the node's capacity for batches ([`batch_capacity`]). Each
 //!   reservation or purchase in the batch then goes through steps 2 to 5.
 //! - Payments for existing reservations skip step 5, and have their own rate for step 3

@@ -1,9 +1,9 @@
 //! Decides which payment requests may exceed the node's limits on total load.
 //!
-//! The gateway cannot tell a forged reservation id from a real one without asking the shard. Instead, each
-//! payment request takes a token from its client's bucket. The token is put back unless the request fails
-//! with a client error. A client with an empty bucket gets no exemption from the limits. The bucket thus
-//! bounds both a client's invalid requests and its concurrent requests, such as those whose body never
+//! A request with a forged reservation id must not get this priority, but only the shard can recognize one.
+//! The gateway therefore limits each client's failures. Each payment request takes a token from its client's
+//! bucket, and the token is put back unless the response is a 4xx error. A client with an empty bucket gets
+//! no priority. The bucket also bounds a client's concurrent requests, such as those whose body never
 //! arrives.
 //!
 //! Valid requests are bounded too: each [`PaymentRequestKind`] also has a bucket for the whole node, which
@@ -25,8 +25,8 @@ use crate::identity::{ApiTokens, Role};
 
 /// Tokens in a full bucket.
 const BUCKET_CAPACITY: u32 = 8;
-/// Time in which a bucket regains one token. It is longer than the default request timeout, so that a client
-/// cannot keep even one stalled request in flight.
+/// Time in which a bucket regains one token. It is longer than the default request timeout, so a client whose
+/// requests stall until they time out loses tokens faster than it regains them.
 const REFILL_PERIOD: Duration = Duration::from_secs(6);
 
 /// The kinds of payment request. Each kind has its own rate limit, so that cheap reads cannot use up the
@@ -57,8 +57,8 @@ pub(crate) fn classify_payment_request<B>(request: &Request<B>) -> Option<Paymen
     (is_step && id.parse::<ReservationId>().is_ok()).then_some(kind)
 }
 
-/// The token buckets that give payment requests priority. There is one bucket per client address or, for
-/// callers that are exempt from address limits, per buyer.
+/// The token buckets that give payment requests priority. There is one bucket per client IP address. Callers
+/// that are exempt from the per-address rate limit have one bucket per buyer instead.
 pub(crate) struct PaymentPriority {
     /// The time at which each client's bucket is full again, measured from `started_at`.
     full_at_by_client: RateTable,
@@ -108,7 +108,7 @@ impl PaymentPriority {
         })
     }
 
-    /// Returns the token to its bucket, unless `status` is a client error.
+    /// Puts the token back in its bucket, unless `status` is a 4xx error.
     pub(crate) fn return_client_token(&self, token: &PriorityToken, status: StatusCode) {
         if !status.is_client_error() {
             let refund =

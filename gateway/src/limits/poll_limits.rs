@@ -24,8 +24,8 @@ use crate::problem::{ErrorCode, Problem, ProblemExtension};
 /// who follow that instruction.
 const BUYER_POLL_RATE: &str = "50/s burst 100";
 /// The rate of polls with invalid credentials that an address may send, as a multiple of the `per_ip` rate
-/// limit. The factor is large because, above this rate, even valid JWTs from the address are refused unless
-/// they were verified earlier.
+/// limit. Above this rate, the node stops verifying new JWTs from the address. That also locks out honest
+/// buyers who share the address, so the factor is large.
 const CREDENTIAL_FAILURES_FACTOR: u32 = 50;
 /// Maximum concurrent polls that wait for one shard's leader. Without it, polls of a leaderless shard could
 /// use up the node's limit on concurrent requests (`limits.in_flight`).

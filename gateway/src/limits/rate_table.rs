@@ -7,8 +7,8 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use governor::nanos::Nanos;
 use governor::state::StateStore;
 
-/// Number of entries in a row. Ten slots and the row's lock fill two cache lines, which the CPU fetches
-/// together.
+/// Number of entries in a row (one set of the set-associative table). Ten entries and the row's lock fill two
+/// cache lines, which the CPU fetches together.
 const SLOTS_PER_ROW: usize = 10;
 /// Number of rows that are allocated together. Such a chunk is 64 KiB and is allocated on first use, which
 /// takes a few microseconds.
@@ -46,7 +46,7 @@ struct Row(Mutex<RowSlots>);
 struct RowSlots {
     /// Low 32 bits of each key's hash.
     tags: [u32; SLOTS_PER_ROW],
-    /// Nanoseconds on the caller's clock; 0 for an unused slot.
+    /// When each key's token bucket is full again, in nanoseconds on the caller's clock. 0 if unused.
     times: [u64; SLOTS_PER_ROW],
 }
 

@@ -63,7 +63,6 @@ impl<C: Clock<Instant = Nanos>> TokenBuckets<C> {
         TokenBuckets { limiter, hasher: KeyHasher::default(), policy, refusal_detail, refusal_counter }
     }
 
-    /// Takes a token from the bucket of `key`.
     pub(super) fn take_token(&self, key: &impl Hash) -> Result<RemainingQuota<'_>, Problem> {
         match self.limiter.check_key(&self.hasher.hash_key(key)) {
             Ok(state) => {

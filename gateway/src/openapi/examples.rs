@@ -183,7 +183,7 @@ fn queue_example(max_active: u32) -> Value {
     })
 }
 
-/// Returns the fields in which an operation's response differs from the example of its schema.
+/// Returns the fields to replace in a schema's generic example, so that it fits this operation's response.
 fn response_overrides(operation_id: &str) -> Option<Value> {
     let payment = |status: &str| {
         json!({

@@ -8,7 +8,8 @@ use crate::view::{
     QueuePlaceJson, RefundJson, ReservationJson, ReturnJson, SaleModeJson, StockJson, WaitlistEntryJson,
 };
 
-/// An operation id, and pairs of a parameter name and the response field that supplies the parameter's value.
+/// An operation id and the operation's parameters. Each parameter is a pair: its name, and the response field
+/// that supplies its value.
 pub(crate) type LinkTarget = (&'static str, &'static [(&'static str, &'static str)]);
 
 pub(crate) trait ResponseObject: ToSchema {

@@ -275,8 +275,8 @@ impl ApiOperation {
     }
 }
 
-/// Adds a description to each request body field that has none, using the text of the field's validation
-/// error.
+/// Adds a description to each request body field that has none. `describe_valid_values` takes a field's name
+/// and returns the text that the field's validation error also uses.
 fn describe_fields(
     mut schema: RefOr<Schema>,
     describe_valid_values: fn(&str) -> &'static str,

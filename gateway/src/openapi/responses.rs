@@ -137,8 +137,8 @@ pub(super) fn response_header(schema: Object, description: &str) -> Header {
     HeaderBuilder::new().schema(Some(schema)).description(Some(description)).build()
 }
 
-/// Groups a route's error codes by HTTP status. If the route reads a request body, a code is also listed
-/// under its other possible statuses, such as 413.
+/// Groups a route's error codes by HTTP status. Some codes have extra statuses for errors in the request
+/// body, such as 413. Those statuses are included only if `has_body` is set.
 pub(super) fn codes_by_status(codes: &[ErrorCode], has_body: bool) -> BTreeMap<u16, Vec<ErrorCode>> {
     let mut codes_by_status: BTreeMap<u16, Vec<ErrorCode>> = BTreeMap::new();
     for code in ErrorCode::ALL.into_iter().filter(|code| codes.contains(code)) {

@@ -99,8 +99,8 @@ impl ErrorCode {
         ErrorCode::PaymentRequestFailed,
     ];
 
-    /// Returns whether a request can fail with this code. Payments complete asynchronously, so payment error
-    /// codes appear only in a reservation's `payment.error` field.
+    /// Returns whether a request can fail with this code. This is false for the payment errors: payments
+    /// complete asynchronously, so those codes appear only in a reservation's `payment.error` field.
     pub fn is_request_error(self) -> bool {
         self.status() != StatusCode::PAYMENT_REQUIRED
     }

@@ -27,7 +27,7 @@ fn format_statuses(code: ErrorCode) -> String {
     }
 }
 
-/// Renders the list of all error codes. If several apply to a request, the one listed first is returned.
+/// Renders the list of all error codes, in order of precedence.
 pub(crate) fn render_index(assets: &Assets) -> HtmlPage {
     let rows: String = ErrorCode::ALL
         .into_iter()

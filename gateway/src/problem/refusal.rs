@@ -29,6 +29,7 @@ impl From<Refusal> for Problem {
                 "the shard is starting, or this request needs a feature that becomes available once every \
                  node is upgraded and running; nothing was changed, so retry later",
             ),
+            // The command's deadline passed before the shard applied it.
             Refusal::TooLate => SubmitError::Unavailable.into(),
             Refusal::TooManyKeys => too_many_keys_problem(),
             Refusal::Invalid(field) => invalid_field_problem(field),
@@ -87,7 +88,8 @@ impl Problem {
     /// Creates the error for a shard response whose variant does not match the request.
     pub(crate) fn unexpected_response(response: &ShardResponse) -> Problem {
         if *response == ShardResponse::Empty {
-            // The request was a retry with a known idempotency key, but its result has since been deleted.
+            // The request was a retry with a known idempotency key, but the result of the original request
+            // has since been deleted.
             return Problem::not_found();
         }
         tracing::error!(answer = ?response, "engine returned an unexpected result variant");
@@ -359,6 +361,7 @@ fn invalid_field_problem(field: InvalidField) -> Problem {
             Problem::invalid_field("buyer", "the id of a buyer, not the placeholder `[erased]`")
         }
         InvalidField::Erasures => Problem::invalid_field("buyer", "one of at most 10000000 erased buyers"),
+        // The cluster layout is stored in a compare-and-set (CAS) register, whose size is limited.
         InvalidField::CasRegister => Problem::invalid_field("nodes", "a cluster layout of at most 256 KiB"),
         InvalidField::WaitingList(field) => waiting_lists::invalid_field_problem(field),
     }

@@ -60,7 +60,7 @@ pub(crate) enum ProblemExtension {
         in_group: bool,
         reservations: Vec<ReservationId>,
     },
-    /// The number of available units, and whether held units may be released.
+    /// The number of available units, and whether reserved units may become available again.
     SoldOut {
         available: u64,
         may_return: bool,
@@ -68,7 +68,7 @@ pub(crate) enum ProblemExtension {
     /// The object's status. Serialized as `current_status`, because RFC 9457 uses `status` for the HTTP
     /// status.
     CurrentStatus(&'static str),
-    /// The reserved and sold units. The stock cannot be reduced below their sum.
+    /// The reserved and sold units, when a request tried to reduce the stock below their sum.
     StockCommitted {
         held: u64,
         sold: u64,

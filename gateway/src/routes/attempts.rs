@@ -70,8 +70,8 @@ impl<'c> AdmittedAttempt<'c> {
     /// any client could exhaust that limit. The caller returns the authentication error after validating the
     /// body.
     ///
-    /// Each shard limits its concurrent requests with permits. [`prepare_attempt`] takes the permit later,
-    /// after the body is read, so that slow senders cannot block other buyers.
+    /// This does not take one of the permits that limit the shard's concurrent requests. [`prepare_attempt`]
+    /// takes the permit after the body is read, so that slow senders cannot block other buyers.
     pub(super) fn admit<P: BackendServices>(
         context: &'c HandlerContext<P>,
         shard: ShardId,
@@ -203,16 +203,16 @@ pub(super) fn record_and_respond<P>(
         ReservationStatus::Paying => StatusCode::ACCEPTED,
         _ => StatusCode::CREATED,
     };
-    // Sign the stream URL as of the reservation's creation time, so that a replay returns an identical
-    // response.
+    // The response contains a signed URL for streaming the reservation's updates. Sign it as of the
+    // reservation's creation time, so that an idempotent replay returns an identical response.
     let signer = context.stream_ticket_keys.url_signer(reservation.created_at);
     let response = responses::reservation_response(status, &reservation, ResponseAudience::Buyer, &signer);
     let response = responses::with_location(response, &format!("/v1/reservations/{}", reservation.id));
     Ok(responses::with_replayed_header(response, output.replayed))
 }
 
-/// Adds the reservation id to the request's span. The payment is traced separately, and this id links the
-/// two.
+/// Adds the reservation id to the request's span. The payment has a separate trace, and this id links the two
+/// traces.
 pub(super) fn add_reservation_id_to_span(reservation: &ReservationId) {
     if let Some(span) = Span::current() {
         span.set_attribute("reservation_id", reservation.to_string());

@@ -137,8 +137,8 @@ impl<P: BackendServices> BatchRunner<'_, P> {
     async fn run(&self, attempts: &[&RawValue], results: &mut [Option<Result<GrantedReservation, Problem>>]) {
         let (mut by_shard, mut challenged) = (BTreeMap::<ShardId, ShardAttempts<'_>>::new(), Vec::new());
         for (index, attempt) in attempts.iter().enumerate() {
-            // The HTTP request already took the rate limit tokens for the first attempt. The limiter has its
-            // own metric for refusals, so a refusal here skips `finish_attempt`.
+            // Skip the rate limiter for the first attempt, because the HTTP request has already paid for it.
+            // A refusal does not go through `finish_attempt`, because the limiter counts refusals itself.
             if index > 0
                 && let Err(problem) = self.context.limiter.take_rate_tokens(self.client_ip, self.role)
             {
@@ -198,7 +198,7 @@ impl<P: BackendServices> BatchRunner<'_, P> {
 
     async fn challenge_and_submit(&self, valid: ValidAttempt<'_>) -> Result<CommandOutput, Problem> {
         let ValidAttempt { attempt, key, challenge_solution, suspicion_level } = valid;
-        // Bind the challenge to the non-batch route, so that its solution is valid on both endpoints.
+        // Bind the challenge to the non-batch route, so that one solution is valid on both endpoints.
         let scope = ChallengeScope {
             route: CREATE_PATH,
             buyer: &attempt.buyer,

@@ -1,4 +1,4 @@
-//! Cluster monitoring and administration.
+//! Routes for cluster monitoring, membership changes and backups.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -37,6 +37,7 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
 /// Timeout for reading about a megabyte of events or archived orders from a busy disk.
 const EXPORT_READ_TIMEOUT: Duration = Duration::from_secs(30);
 const BINARY_MEDIA_TYPE: &str = "application/octet-stream";
+// Error messages use the three `*_EXPECTED` texts to describe a valid query parameter.
 const POSITION_EXPECTED: &str = "a non-negative integer";
 const FILE_NAME_EXPECTED: &str = "the name of an archive file, as `NUMBER-VERSION-CHECKSUM.orders`";
 const CUT_SNAPSHOT_NAME_EXPECTED: &str = "a `capture` from the response to `POST /v1/cluster/cuts`";
@@ -234,8 +235,8 @@ async fn download_snapshot<P: BackendServices>(
     stream_snapshot(context.backend.cluster_admin().export_snapshot(shard, deadline), deadline).await
 }
 
-/// Takes a consistent cut for a backup: snapshots of all shards that share a product's stock, taken while no
-/// units move between them.
+/// Takes a consistent cut (a set of mutually consistent snapshots) for a backup. A product's stock can be
+/// split across shards, so those shards are snapshotted while no units move between them.
 async fn create_consistent_cut<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     call: ApiRequest,

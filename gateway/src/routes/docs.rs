@@ -10,8 +10,8 @@ use crate::assets::Assets;
 use crate::html::{self, ContentSecurityPolicy, HtmlPage, escape};
 use crate::openapi::{self, ApiOperation, get};
 
-/// The rendered pages. They can be rendered only after all routes are added, so the handlers receive them as
-/// axum state. `Bytes` lets concurrent responses share one buffer.
+/// The rendered pages, which the handlers receive as axum state. The pages list every route, so they can be
+/// rendered only after all routes are added. `Bytes` lets concurrent responses share one buffer.
 #[derive(Clone)]
 pub(super) struct DocsPages {
     openapi_json: Bytes,

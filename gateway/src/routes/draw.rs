@@ -25,8 +25,8 @@ use crate::problem::{ErrorCode, Problem, ProblemExtension};
 use crate::responses::{CACHE_FOR_A_SECOND, cacheable_json_response, expect_waiting_lists, json_response};
 use crate::view::{DrawJson, SaleModeJson};
 
-/// `Cache-Control` for a finished draw's proof. The proof never changes, but the group's next draw replaces
-/// it.
+/// `Cache-Control` for a finished draw's proof. The proof never changes, but it is cached only briefly,
+/// because the product group's next draw uses the same URL.
 const CACHE_FOR_A_MINUTE: HeaderValue = HeaderValue::from_static("public, max-age=60");
 
 pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
@@ -87,8 +87,8 @@ async fn get_draw_proof<P: BackendServices>(
     let mut group_status =
         context.public_group_status(&group, request.deadline).await.map_err(explain_not_found)?;
     if group_status.draw.as_ref().is_none_or(|(draw, _)| draw.progress.phase < DrawPhase::Done) {
-        // The cached state may be behind, so ask the leader. A client that saw `done` on another node expects
-        // a proof with the result.
+        // Ask the leader, because this node's cached state may be behind. A client that saw the status `done`
+        // on another node expects a proof that lists the winners.
         match context.group_status_from_leader(&group, request.deadline).await {
             // `NotFound` here means that queries to the leader are being rate limited, so use the cached
             // state.
@@ -154,7 +154,8 @@ async fn submit_beacon_signature<P: BackendServices>(
         let shard = context.shard_of(&ProductId::from(&group));
         waiting_lists = match context.submit(shard, command, None, request.deadline).await {
             Ok(output) => *expect_waiting_lists(output.response)?,
-            // The leader may have fetched the same signature in the meantime.
+            // The shard's leader also fetches the signature from the beacon, and may have recorded it first.
+            // That counts as success.
             Err(problem) if problem.code() == ErrorCode::Conflict => {
                 let latest_lists = context.waiting_lists_from_leader(&group, request.deadline).await?;
                 Some(latest_lists)

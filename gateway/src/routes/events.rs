@@ -143,8 +143,8 @@ async fn scan_shards<P: BackendServices>(
     let counts = successors(Some(limit + 1), |count| Some((count * 2).min(EVENTS_PER_READ_MAX)));
     let mut first_beyond_page = None;
     for count in counts.take(READS_PER_SHARD_MAX) {
-        // Skip a shard whose scan has passed the end of this page. Further reads of it would be wasted, and
-        // would be repeated for every following page.
+        // Skip a shard whose scan is already past the last event that fits this page. Any further events from
+        // it would be discarded, and read again for the next page.
         let is_needed = |scan: &&mut ShardScan| {
             let examined = (scan.last_time, scan.shard, scan.last_sequence);
             !scan.has_reached_end && first_beyond_page.is_none_or(|first| examined < first)

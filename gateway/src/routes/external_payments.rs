@@ -1,5 +1,5 @@
-//! Routes for external payments, which the merchant's application collects itself. It calls `checkout` when a
-//! payment starts, then `confirm` if the payment succeeds or `release` if it fails.
+//! Routes for external payments, which the merchant's application collects itself. The application calls
+//! `checkout` when a payment starts, then `confirm` if the payment succeeds or `release` if it fails.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -100,8 +100,7 @@ async fn release_payment<P: BackendServices>(
     step.submit(&context, command).await
 }
 
-/// An authenticated request for one step of an external payment. The idempotency key is optional here, unlike
-/// on buyer and admin routes.
+/// An authenticated request for one step of an external payment.
 struct ExternalPaymentRequest {
     request: ApiRequest,
     reservation: ReservationId,

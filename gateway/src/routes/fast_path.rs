@@ -1,6 +1,6 @@
 //! Serves the busiest routes without the axum router: reserving, joining a waiting queue and polling that
-//! queue. Matching one of about seventy routes and storing its path parameters would cost about 5% of such a
-//! request's time.
+//! queue. The router would add about 5% to the time of such a request, because it searches about seventy
+//! routes and stores the path parameters.
 
 use std::net::IpAddr;
 use std::pin::Pin;

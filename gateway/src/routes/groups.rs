@@ -87,7 +87,7 @@ async fn submit_group_change<P: BackendServices>(
     else {
         return Err(Problem::unexpected_response(&output.response));
     };
-    // A product's stock can be split into lanes, one per shard. Wait until every lane has applied the change.
+    // If a product's stock is split over several shards (lanes), wait until they all have the change.
     if *has_lanes {
         context.sync_group_lanes(&request.headers, &group, request.deadline).await?;
     }

@@ -26,11 +26,11 @@ use crate::view::ProductJson;
 use crate::{responses, schemas};
 
 const FILE_BYTES_MAX: usize = 16 << 20;
-/// Timeout for receiving the file, instead of the usual request timeout. The largest file arrives in time at
-/// about 1 Mbit/s.
+/// Timeout for receiving the file, instead of the usual request timeout. It is long enough to upload the
+/// largest file at about 1 Mbit/s.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(120);
-/// Number of products per read of the product cache. The cache is locked while it is read, so it is read in
-/// pages.
+/// Number of products per read of the product cache. A read locks the cache, so reading in pages keeps each
+/// lock short.
 const PAGE_SIZE: usize = 1_000;
 
 pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
@@ -110,7 +110,8 @@ async fn preview_import<P: BackendServices>(
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let options = parse_options(&request)?;
-    // Unlike other routes, this one authorizes before reading the body, because the body is large.
+    // Unlike other routes, this one authorizes before reading the body, so that an unauthorized client cannot
+    // make the node buffer a large file.
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let permit = with_deadline(request.deadline, Arc::clone(&context.import_permit).acquire_owned()).await;
     let permit = permit.and_then(Result::ok).ok_or_else(|| {

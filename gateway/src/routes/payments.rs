@@ -137,8 +137,8 @@ async fn abandon_payment<P: BackendServices>(
     Ok(responses::with_replayed_header(response, output.replayed))
 }
 
-/// Chooses the provider account for a payment. Refuses the `customer` and `account` fields unless the caller
-/// is the shop's backend.
+/// Builds a payment's parameters, and chooses the merchant's Stripe account that receives it. Only the shop's
+/// backend may set the `customer` and `account` fields.
 pub(super) fn payment_params<P: BackendServices>(
     context: &HandlerContext<P>,
     headers: &HeaderMap,

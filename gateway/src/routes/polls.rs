@@ -23,7 +23,7 @@ pub(crate) fn is_poll<B>(request: &Request<B>) -> bool {
 }
 
 /// Returns whether `request` reads the fairness proof of a lottery draw or the products of a sale page.
-/// Anyone may read these, but the responses are large, so the ordinary rate limits apply.
+/// Anyone may read these. Their responses are large, so they count against the per-IP and global limits.
 pub(crate) fn is_public_download<B>(request: &Request<B>) -> bool {
     let path = request.uri().path();
     request.method() == Method::GET && (path.ends_with("/draw/proof") || path.starts_with("/v1/shop/"))
@@ -75,8 +75,8 @@ fn authorize_poll<P>(context: &HandlerContext<P>, request: &ApiRequest) -> Resul
         return Err(poll_limits.refusal_problem(secs));
     }
     context.authenticator.authorize_buyer(&request.headers).map_err(|problem| match wait_secs {
-        // Do not count an already verified JWT as a failure. JWTs expire while their buyers wait, and
-        // resending such a JWT costs no signature check.
+        // A JWT that passed verification earlier may have expired while its buyer waited. Rejecting it needs
+        // no signature check, so do not count it against the IP address.
         _ if context.authenticator.has_verified_jwt(&request.headers) => problem,
         Some(secs) => poll_limits.refusal_problem(secs),
         None => {
@@ -117,9 +117,9 @@ async fn query_leader<P: BackendServices>(
 ) -> Result<ShardResponse, Problem> {
     let poll_limits = &context.limiter.poll_limits;
     if let Some(secs) = poll_limits.wait_secs(client_ip, PollFailure::NotFound) {
-        // A conflict means that the product group has switched to another way of selling (open sale, queue or
-        // lottery draw). Return it instead of the rate limit error, so that every buyer at this IP address
-        // learns of the switch.
+        // This IP address has sent too many polls that found no entry, so do not ask the leader. If the local
+        // replica reported a conflict, return that instead of the rate limit error. The conflict tells the
+        // buyer that the products are now sold in another way (open sale, queue or lottery).
         let conflict = local_refusal.filter(|refusal| matches!(refusal, Refusal::Conflict(_)));
         return Err(conflict.map_or_else(|| poll_limits.refusal_problem(secs), Problem::from));
     }

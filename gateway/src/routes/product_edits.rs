@@ -195,8 +195,8 @@ fn raise_body_limit_for_admin(authenticator: &Authenticator, call: &mut ApiReque
 /// Reads the product, computes its new value with `edit`, and writes the new value if the revision is still
 /// the same. Retries after a concurrent edit, until the deadline.
 ///
-/// `edit` runs here because its result must be checked against the payment provider's price limits, and the
-/// shard's state machine does not know those limits.
+/// `edit` runs in the gateway, not in the shard's state machine, because only the gateway can check the
+/// result against the payment provider's price limits.
 async fn compare_and_swap_product<P: BackendServices>(
     context: &HandlerContext<P>,
     id: &ProductId,
@@ -281,7 +281,8 @@ fn check_id_usable_in_url(id: &ProductId) -> Result<(), Problem> {
 }
 
 /// Rewrites the message of a `PUT` conflict to name the immutable field that the request tried to change. The
-/// original message blames the product's status, which is correct only if that is `Archived` or `Frozen`.
+/// original message blames the product's status, which is the true cause only for an `Archived` or `Frozen`
+/// product.
 fn explain_conflict(problem: Problem, stored: Option<&ProductView>, stock: u64, lane_count: u16) -> Problem {
     let is_editable =
         |stored: &&ProductView| !matches!(stored.status, ProductStatus::Archived | ProductStatus::Frozen);

@@ -86,8 +86,8 @@ async fn get_product<P: BackendServices>(
     Ok(responses::product_response(StatusCode::OK, &product, &context.stream_url_signer()))
 }
 
-/// Checks that a product exists. The cache can be a second out of date, so a miss is confirmed with the
-/// leader of the product's first shard (stock lane 0).
+/// Checks that a product exists. The cache can be a second out of date, so a miss is confirmed with a shard's
+/// leader. A product's stock may be split across shards (lanes); the check reads lane 0, which always exists.
 pub(super) async fn check_exists<P: BackendServices>(
     context: &HandlerContext<P>,
     id: &ProductId,

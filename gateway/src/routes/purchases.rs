@@ -86,8 +86,8 @@ async fn submit_purchase<P: BackendServices>(
 }
 
 /// Decides whether the purchase starts a payment. The card is ignored if the product needs no payment or no
-/// payment provider is configured. The product comes from a cache that can be a second out of date, so the
-/// shard checks the product's payment mode again when it applies the command.
+/// payment provider is configured. The cached product used here can be a second out of date. That is safe,
+/// because the shard checks the product's payment mode again when it applies the command.
 fn attempt_kind<P: BackendServices>(
     context: &HandlerContext<P>,
     headers: &HeaderMap,

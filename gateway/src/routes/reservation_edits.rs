@@ -51,9 +51,9 @@ async fn update_reservation<P: BackendServices>(
     let key = IdempotencyKey::from_optional_header(&call.headers)?;
     let requester = BuyerOrShop::authorize(&context, &call.headers)?;
     let shard = context.check_shard_exists(reservation.shard())?;
-    // A change of quantity can reserve more stock, so it is rate limited like a new reservation, even if the
-    // shop's backend sends it for a buyer. Other changes are rate limited only if the buyer sends them
-    // directly. They need a limit because each one is written to the Raft log.
+    // Every change that a buyer sends directly is rate limited, because each one is written to the Raft log.
+    // A change that the shop's backend sends for a buyer is limited only if it sets the quantity. Such a
+    // change can reserve more stock, so it is limited like a new reservation.
     let limited_buyer =
         if changes.quantity.is_some() { requester.buyer.as_ref() } else { requester.direct_buyer() };
     let admission = limited_buyer
@@ -61,14 +61,14 @@ async fn update_reservation<P: BackendServices>(
         .transpose()?;
     let (headers, deadline) = (&call.headers, call.deadline);
     let result = async {
-        // Only the reservation's product and currency are used. They never change, so this read stays valid.
+        // This read cannot go stale: only the reservation's product and currency are used, and they never
+        // change.
         let query = Query::Reservation(reservation, requester.buyer.clone());
         let hold = responses::expect_reservation(context.query(shard, query, deadline).await?)?;
         if let (Some(buyer), Some(quantity), Some(admission)) = (limited_buyer, changes.quantity, &admission)
         {
-            // A solved anti-bot challenge is valid for one idempotency key, but this route's key is optional.
-            // Derive a key that includes the reservation and quantity, so that a solution covers only this
-            // change.
+            // A solved anti-bot challenge must cover only this change. A solution is tied to an idempotency
+            // key, but the request may have none, so derive a key that includes the reservation and quantity.
             let idempotency_key =
                 &IdempotencyKey::derive_for_request(&format!("{reservation} {quantity}"), key.as_ref());
             let scope = ChallengeScope { route: PATH, buyer, product: &hold.product, idempotency_key };

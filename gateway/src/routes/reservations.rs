@@ -1,4 +1,4 @@
-//! Creating, reading and cancelling reservations.
+//! Routes that create, read and cancel reservations. An "attempt" is one request to reserve units.
 
 use axum::extract::State;
 use axum::http::StatusCode;

@@ -134,9 +134,9 @@ async fn put_contact<P: BackendServices>(
 
 /// Stores contact details in a reservation's metadata.
 ///
-/// It reads the reservation first, to learn its product group and to detect a retry that changes nothing.
-/// Once the merchant has added `charges` (such as shipping), the buyer may no longer edit the reservation,
-/// but such a retry must still succeed.
+/// Reads the reservation first, to learn its product group and to detect a retry that changes nothing. Such a
+/// retry succeeds without an edit. An edit could be refused, because buyers may not edit a reservation after
+/// the merchant has added `charges` (such as shipping).
 async fn store_contact<P: BackendServices>(
     context: &HandlerContext<P>,
     reservation: ReservationId,

@@ -130,8 +130,8 @@ fn session_response<P>(context: &HandlerContext<P>, Session { role, expires_at }
 }
 
 fn with_cookies(response: Response, cookies: &[SetCookie], is_tls: bool, headers: &HeaderMap) -> Response {
-    // Behind a proxy that terminates TLS, `X-Forwarded-Proto` or the browser's `Origin` shows that HTTPS is
-    // in use. Forging either header is harmless: it only restricts the sender's own cookie to HTTPS.
+    // If a proxy terminates TLS, only the `X-Forwarded-Proto` or `Origin` header shows that the browser uses
+    // HTTPS. It is safe to trust these headers: a forged one only restricts the sender's own cookie to HTTPS.
     let indicates_https =
         |name| headers.get(name).is_some_and(|value| value.as_bytes().starts_with(b"https"));
     let is_https = is_tls || indicates_https("origin") || indicates_https("x-forwarded-proto");

@@ -77,8 +77,9 @@ async fn adjust_stock<P: BackendServices>(
     let if_revision = required_revision(&context, &product, request.deadline, &precondition).await?;
     let id = ids::new_adjustment_id(context.shard_of(&product));
     let command = match (change, expected_sold, if_revision) {
-        // Use the older `AdjustStock` command where it is enough. Nodes that are not upgraded yet support it.
-        // A retry also needs the same command to match an idempotency record that such a node stored.
+        // Prefer the older `AdjustStock` command, because nodes that are not upgraded yet support it. Such a
+        // node may also have handled the first try of this request, and a retry matches the stored
+        // idempotency record only if it uses the same command.
         (StockChange::Delta(delta), None, None) => {
             Command::AdjustStock(AdjustStock { id, product: product.clone(), delta, reason })
         }

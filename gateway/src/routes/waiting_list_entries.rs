@@ -1,5 +1,5 @@
-//! The steps that the routes for joining and leaving a waiting list (a queue, waitlist or lottery draw)
-//! share. Joining and leaving need no idempotency key, because a buyer has at most one entry in each list.
+//! Shared steps of the routes that join or leave a waiting list (a queue, waitlist or lottery draw). Joining
+//! and leaving need no idempotency key, because a buyer has at most one entry in each list.
 
 use std::time::Instant;
 
@@ -46,7 +46,8 @@ pub(super) fn shard_of_list<P: BackendServices>(
 /// A request to join that has passed the same rate limits and load checks as a reservation request.
 pub(super) struct AdmittedJoin<'c, P> {
     context: &'c HandlerContext<P>,
-    /// Holds any authentication error, which is returned only after the body is validated.
+    /// The authenticated buyer. An authentication error is kept here, and is returned only after the body has
+    /// been validated.
     buyer: Result<BuyerId, Problem>,
     admission: AdmittedAttempt<'c>,
 }

@@ -23,8 +23,8 @@ pub(crate) const PROVIDER_WEBHOOK_PATH: &str = "/v1/webhooks/stripe";
 const EVENT_BYTES_MAX: usize = 256 * 1024;
 /// Maximum number of concurrent webhook requests, which bounds their bodies to 256 MiB in total.
 pub(crate) const CONCURRENT_WEBHOOKS_MAX: usize = 1_024;
-/// Timeout for reading the body. It is short because the request uses up a concurrency permit, and its
-/// signature cannot be checked until the whole body has arrived.
+/// Timeout for reading the body. It is short so that a forged request cannot hold a concurrency permit for
+/// long. The signature cannot be checked until the whole body has arrived.
 const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 const SIGNATURE_HEADER: HeaderName = HeaderName::from_static("stripe-signature");
 const EXPECTED_SIGNATURE_FORMAT: &str = "the provider's signature of the body, in the form t=…,v1=…";
@@ -47,7 +47,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 }
 
 /// Handles a webhook and counts its outcome. A 2xx response means that the event was recorded durably or
-/// needs no action. Any follow-up work is driven by the replicated state.
+/// needs no action. The work that a recorded event requires is done later, in the background.
 async fn handle_event<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     request: ApiRequest,

@@ -25,8 +25,9 @@ use crate::json::to_json_bytes;
 use crate::problem::{ErrorCode, Problem};
 use crate::view::{SalePageJson, SalePageStockJson};
 
-/// The age at which a group's cached data is stale, so that the next request refreshes it. The page sets its
-/// clock from the server time in the cached response, so this is also the maximum error of that clock.
+/// The age at which a group's cached data is stale, so that the next request refreshes it. The data includes
+/// the server's time, from which the page sets its clock. Caching puts that clock behind by at most this
+/// much.
 const CACHE_TTL: Duration = Duration::from_millis(100);
 const CACHED_GROUPS_MAX: usize = 1_024;
 /// Maximum number of products on a page.
@@ -118,7 +119,8 @@ impl<P: BackendServices> HandlerContext<P> {
         group: &GroupId,
         deadline: Instant,
     ) -> Result<Arc<SalePageData>, Problem> {
-        // A group whose products are all archived is cached too, because open pages keep polling it.
+        // A group whose products are all archived has no page. Its empty data is still cached, because
+        // browsers that already show the page keep polling.
         let page_data = self.get_or_refresh_page_data(group, deadline).await?;
         if page_data.revisions.is_empty() { Err(no_sale_page_problem()) } else { Ok(page_data) }
     }

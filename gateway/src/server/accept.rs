@@ -104,8 +104,8 @@ async fn accept_loop(
     let mut listener = socket::ConfiguredListener::new(listener, config.response_read_timeout);
     let mut workers = config.worker_runtimes.iter().cycle();
     let (mut slots, backoff) = (ConnectionSlots::new(config.connections_max), AdaptiveBackoff::new());
-    // Each open connection takes one slot of the connection limit. This timer periodically processes the
-    // clients that wait for a slot.
+    // At the connection limit, a new client waits for a free slot. On each tick, waiting clients may evict
+    // more kinds of connection, and clients that have waited too long are refused.
     let mut advance_timer = tokio::time::interval(ADVANCE_INTERVAL);
     advance_timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {

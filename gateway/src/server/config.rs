@@ -18,8 +18,8 @@ pub struct ConnectionConfig {
     pub connections_max: usize,
     /// Maximum combined size of the request line and headers.
     pub header_bytes_max: usize,
-    /// Timeout for the TLS handshake and for receiving a request's headers. It starts when the connection
-    /// opens and, for later requests, at their first byte.
+    /// Timeout for the TLS handshake and for receiving a request's headers. For the first request, it starts
+    /// when the connection opens. For a later request, it starts at the request's first byte.
     pub header_read_timeout: Duration,
     /// Time that a connection stays open between requests.
     pub idle_timeout: Duration,
@@ -30,9 +30,9 @@ pub struct ConnectionConfig {
     pub shutdown_accept_period: Duration,
     /// Time that in-flight requests get to finish after `shutdown_accept_period`.
     pub drain_timeout: Duration,
-    /// The verifier of buyers' JWTs. It is set only if the verifier downloads its signing keys. Handlers
-    /// cannot await a download, so the connection delays each request until the key for its token has
-    /// arrived.
+    /// The verifier of buyers' JWTs, if it downloads its signing keys. Request handlers verify tokens
+    /// synchronously and cannot wait for a download. The connection therefore delays each request until the
+    /// key for the request's token has arrived.
     pub key_fetching_verifier: Option<JwtVerifier>,
 }
 

@@ -94,9 +94,9 @@ impl Connection {
         };
         match handshake {
             Ok(stream) if is_http2(&stream) => self.serve_http2(stream).await,
-            // `DisconnectDetector` does not work with TLS. If a client leaves a server-sent event (SSE)
-            // stream, the server notices only after it has written two more keep-alive messages to the
-            // stream.
+            // `DisconnectDetector` does not work with TLS, so it is left out here. If a client leaves a
+            // server-sent event (SSE) stream, the server notices only after it has written two more
+            // keep-alive messages to the stream.
             Ok(stream) => {
                 self.serve_http1(stream, |stream| stream.get_ref().0.as_fd(), &StreamingFlag::default()).await
             }
@@ -195,9 +195,9 @@ impl Connection {
         }
     }
 
-    /// Returns true if `request` is a waiting buyer's status poll and comes from an IP address near its
-    /// connection limit. Many buyers can share an address. If their connections stayed open between polls,
-    /// they would use up that limit.
+    /// Returns whether to close the connection after responding to `request`. That is the case if a waiting
+    /// buyer polls their status from an IP address near its connection limit. Many buyers can share an
+    /// address, and they would use up that limit if their connections stayed open between polls.
     fn should_close_after(&self, request: &Request<Incoming>) -> bool {
         self.permit.is_near_limit && is_polled_path(request.uri().path())
     }
@@ -260,7 +260,7 @@ enum TimeoutPhase {
 
 /// Returns the phase in which the client timed out, if `error` is a timeout.
 fn timeout_phase(error: &hyper::Error) -> Option<TimeoutPhase> {
-    // The timeout of `RequestHeadTimer` is the only one without a source error.
+    // A timeout without a source error comes from `RequestHeadTimer`: the request did not arrive in time.
     let Some(source) = error.source() else { return error.is_timeout().then_some(TimeoutPhase::Request) };
     // An HTTP/2 ping went unanswered, or the socket's `TCP_USER_TIMEOUT` expired because the client accepted
     // no data.

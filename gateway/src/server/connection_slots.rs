@@ -4,9 +4,9 @@
 //! existing connection is evicted to make room. While that queue is full, the listener accepts nothing, and
 //! further clients wait in the kernel's backlog, where they cost no CPU time.
 //!
-//! A client spends [`DISPLACE_AFTER`] in the queue before it displaces a busy connection. The queue's length
-//! therefore bounds the rate of reconnects, to about 1,000 per second, even if every client that is closed or
-//! refused reconnects at once.
+//! The queue also limits the rate of reconnects. A client must wait for [`DISPLACE_AFTER`] before a busy
+//! connection is closed for it, and the queue holds at most [`WAITING_CLIENTS_MAX`] clients. So only about
+//! 1,000 clients per second can displace others, even if every closed or refused client reconnects at once.
 //!
 //! If nothing can be evicted, each client times out of the queue after a second. At that pace, the backlog
 //! would take many seconds to drain. Therefore, while more clients time out than get a slot, the newer half
@@ -29,7 +29,8 @@ const WAITING_CLIENTS_MAX: usize = 256;
 /// Idle time after which a connection may be evicted as soon as a new client needs its slot. The evicted
 /// client is unlikely to reconnect at once, so these evictions need no rate limit.
 const EVICT_IDLE_AFTER: Duration = Duration::from_secs(2);
-/// Like [`EVICT_IDLE_AFTER`], but longer for a buyer who has a reservation and may be typing card details.
+/// Like [`EVICT_IDLE_AFTER`], for a buyer who has a reservation. It is longer, because the buyer may be
+/// typing card details.
 const EVICT_RESERVATION_HOLDER_AFTER: Duration = Duration::from_secs(60);
 /// Time that a waiting client spends in [`WaitStage::New`], and again in [`WaitStage::Displacing`].
 const DISPLACE_AFTER: Duration = Duration::from_millis(250);
@@ -92,8 +93,8 @@ impl ConnectionSlots {
         self.waiting.len() < self.waiting_max()
     }
 
-    /// Returns the capacity of the queue. A low connection limit shortens the queue, because that limit may
-    /// be due to a low open file limit.
+    /// Returns the capacity of the queue. The queue is shorter if the connection limit is low: the process
+    /// may then have few file descriptors, and each waiting client uses one.
     fn waiting_max(&self) -> usize {
         (self.connections_max / 4).clamp(1, WAITING_CLIENTS_MAX)
     }
@@ -149,7 +150,8 @@ impl ConnectionSlots {
         refused
     }
 
-    /// Withdraws the requests to close busy connections that were made for clients that no longer wait.
+    /// Withdraws surplus close requests. A waiting client may ask for one busy connection to be closed, and
+    /// its request is no longer needed once the client has left the queue.
     fn cap_close_requests(&self) {
         let displacing_count = self.waiting.partition_point(|waiting| waiting.stage != WaitStage::New);
         let is_urgent = self.waiting.front().is_some_and(|waiting| waiting.stage == WaitStage::Urgent);

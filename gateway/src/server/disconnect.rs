@@ -22,10 +22,10 @@ impl StreamingFlag {
 
 /// Socket that treats EOF as a disconnect while an SSE stream is being sent.
 ///
-/// A client may half-close after its request and still read the response, so EOF is normally ignored. But EOF
-/// is also how a browser closes a stream, and hyper would only notice on its second write after that. An idle
-/// stream writes only a heartbeat every 15 seconds, so it would count toward the limit of open streams for up
-/// to 30 more seconds.
+/// A client may half-close after its request and still read the response, so EOF is normally ignored. But a
+/// browser also sends EOF to close an SSE stream, and hyper alone would notice only on its second write after
+/// that. An idle stream writes only a heartbeat every 15 seconds. Without this wrapper, a closed stream would
+/// count toward the server's limit of open streams for up to 30 more seconds.
 pub(super) struct DisconnectDetector {
     stream: TcpStream,
     streaming: StreamingFlag,

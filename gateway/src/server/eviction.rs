@@ -23,8 +23,8 @@ const SAMPLE_SIZE: usize = 32;
 const BUSY: u64 = u64::MAX;
 const EVICTED: u64 = u64::MAX - 1;
 
-/// Asks busy connections to close after their next response. The listener adds requests only while it is at
-/// its connection limit. Every connection checks for a request when it responds.
+/// Counts how many busy connections should close after their next response. The listener raises the count
+/// only while it is at its connection limit. Every connection checks the count when it responds.
 #[derive(Default)]
 struct CloseRequests {
     pending_close_count: AtomicUsize,
@@ -37,7 +37,7 @@ pub(super) struct ConnectionActivity {
     opened_at: Instant,
     /// [`BUSY`], [`EVICTED`], or the milliseconds from `opened_at` until the connection became idle.
     state: AtomicU64,
-    /// Whether the connection has claimed one of the [`CloseRequests`], and is therefore closing.
+    /// Whether this connection has taken one pending close from [`CloseRequests`], and is therefore closing.
     has_claimed_close: AtomicBool,
     /// Whether the client got a reservation on this connection.
     has_reservation: AtomicBool,
@@ -168,8 +168,8 @@ impl Evictor {
         self.close_requests.pending_close_count.fetch_add(1, Relaxed);
     }
 
-    /// Lowers the number of pending close requests to at most `closes_max`. If `is_urgent` is set, the
-    /// remaining requests may also close a connection after a successful response.
+    /// Lowers the number of pending closes to at most `closes_max`. If `is_urgent` is set, a connection may
+    /// close after a successful response too, and not only after an error response.
     pub(super) fn cap_close_requests(&self, closes_max: usize, is_urgent: bool) {
         self.close_requests.pending_close_count.fetch_min(closes_max, Relaxed);
         self.close_requests.is_urgent.store(is_urgent, Relaxed);

@@ -1,7 +1,8 @@
 //! Separate HTTP/1.1 timeouts for an idle connection and for a request head that is being received.
 //!
-//! hyper has one timeout for both, which starts when the previous response ends. The server configures it as
-//! the idle timeout, and [`RequestHeadTimer`] replaces the deadline when the first byte of a request arrives.
+//! hyper has one timeout for both, which starts when the previous response ends. The server sets hyper's
+//! timeout to the idle timeout. When the first byte of a request arrives, [`RequestHeadTimer`] switches to
+//! the header read timeout.
 //! The timer also reports when the connection becomes idle, because an idle connection may be evicted (closed
 //! to make room for a new client).
 

@@ -11,8 +11,8 @@ pub(super) fn connection_builder(config: &ConnectionConfig, timer: RequestHeadTi
     let mut builder = Builder::new();
     // A client may half-close after its request and still read the response.
     builder.timer(timer).half_close(true);
-    // hyper's header timeout also runs while the connection is idle, so it is set to the idle timeout.
-    // `timer` switches to `config.header_read_timeout` once a request has begun.
+    // hyper's header timeout also runs while the connection is idle, so it is set to the idle timeout. Once a
+    // request has begun, `timer` enforces `config.header_read_timeout` instead.
     builder.header_read_timeout(config.idle_timeout).max_buf_size(config.header_bytes_max);
     // Copying a short response body into the head's buffer is cheaper than a vectored write.
     builder.writev(false);

@@ -76,8 +76,8 @@ impl Http2ConnectionState {
 
     pub(super) fn finish_request(self: Arc<Self>, response: Response) -> Response {
         self.activity.record_response(&response);
-        // Close to make room for a waiting client only if no event stream is open. An open stream would keep
-        // the connection alive after `GOAWAY`.
+        // The server may ask to close this connection to make room for a waiting client. Do so only if no
+        // event stream is open, because such a stream would keep the connection alive after `GOAWAY`.
         if Arc::strong_count(&self.sse_stream_refs) == 1 && self.activity.try_claim_close_request(&response) {
             self.close();
         }
@@ -101,7 +101,8 @@ impl Http2ConnectionState {
     /// Waits until [`Http2ConnectionState::close`] is called, or until the connection is evicted while it has
     /// no request or event stream in progress.
     pub(super) async fn wait_for_close(self: &Arc<Self>) {
-        // No waker is registered here, because the code that marks a connection for eviction wakes its task.
+        // This poll needs no waker: the code that marks a connection for eviction wakes the connection's
+        // task.
         let evicted = poll_fn(|_| {
             if self.activity.is_marked_for_eviction() {
                 if Arc::strong_count(self) == 1 {

@@ -9,9 +9,9 @@ use std::time::Duration;
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream};
 
-/// Number of connections that the kernel queues until they are accepted, if `net.core.somaxconn` allows it.
-/// With tokio's default of 128, a burst of clients would wait a second or more to retransmit, and lose their
-/// order of arrival.
+/// Number of connections that the kernel queues until they are accepted, if `net.core.somaxconn` allows it. A
+/// burst of clients would overflow tokio's default of 128. The dropped clients would retransmit their SYN a
+/// second or more later, and so lose their place in the order of arrival.
 const LISTEN_BACKLOG: u16 = 4_096;
 
 /// A listener whose connections are configured by [`set_socket_options`]. They inherit the options from the

@@ -34,8 +34,8 @@ impl HttpsAcceptor {
     /// Creates an acceptor that presents the latest value of `certificates` in each handshake.
     ///
     /// Clients can resume sessions for several hours with stateless tickets that only this node can decrypt.
-    /// Resumption avoids a signature, which is expensive with some key types, each time a mobile client
-    /// reconnects.
+    /// Mobile clients reconnect often, and a resumed handshake needs no signature. Signing is expensive with
+    /// some key types.
     pub fn new(certificates: watch::Receiver<Arc<CertifiedKey>>) -> HttpsAcceptor {
         let mut config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()

@@ -14,8 +14,9 @@ use hyper::body::{Body as HttpBody, Frame, SizeHint};
 
 use super::split_body::SplitBody;
 
-/// Maximum size of a response that the client must read completely within the timeout. A larger response may
-/// take any time, as long as the client keeps reading it.
+/// A client must read a response of up to this size completely within the timeout of
+/// [`UnreadResponses::wait_for_stall`]. A larger response may take any time, as long as the client keeps
+/// reading it.
 const SMALL_RESPONSE_BYTES_MAX: u64 = 1 << 20;
 
 /// Tracks the responses on one connection that are not fully sent yet. Responses created in the same timeout

@@ -1,4 +1,4 @@
-//! Live updates as server-sent events.
+//! Streams live updates to clients as server-sent events.
 //!
 //! Each product, reservation or waiting-room queue that clients subscribe to has one channel in
 //! [`StreamHub`]. A single task publishes changes to all channels. A channel holds only the latest state. A

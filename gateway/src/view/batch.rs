@@ -39,8 +39,9 @@ impl Serialize for AttemptResultJson<'_> {
             Ok(granted) => granted,
             Err(problem) => return problem.serialize_as_batch_result(self.problem_style, serializer),
         };
-        // The reservation's JSON includes a signed URL for its event stream. Sign it as of the creation time,
-        // so that a replay returns identical JSON from the batch endpoint and the single-request endpoint.
+        // The reservation's JSON includes a signed URL for its event stream. Sign the URL with the
+        // reservation's creation time, not the current time. A retry then gets identical JSON, from either
+        // the batch endpoint or the single-request endpoint.
         let signer = self.stream_url_keys.url_signer(reservation.created_at);
         let mut map = serializer.serialize_map(None)?;
         map.serialize_entry("status", &201)?;

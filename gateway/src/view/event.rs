@@ -14,8 +14,8 @@ use crate::json::Timestamp;
 use crate::schemas;
 use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
 
-/// A change to a product, its stock, a reservation, an order, a refund or a dispute, a return of units, or a
-/// buyer's result in a queue, a waitlist or a draw.
+/// A change to a product, its stock, a reservation, an order, a refund or a dispute. An event can also report
+/// returned units, or a buyer's result in a queue, a waitlist or a lottery draw.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Event)]
 pub(crate) struct EventJson<'a> {
@@ -46,7 +46,8 @@ enum EventPayloadJson<'a> {
     DrawLoss(WaitingListEventJson<'a>),
 }
 
-/// A buyer's admission, waitlist offer, or win or loss in a draw. Fields that do not apply are null.
+/// A buyer was admitted from a queue, was offered units by a waitlist, or won or lost a lottery draw. Fields
+/// that do not apply are null.
 #[derive(Serialize, ToSchema)]
 #[schema(as = AccessResult)]
 struct WaitingListEventJson<'a> {
@@ -98,9 +99,9 @@ impl<'a> WaitingListEventJson<'a> {
 }
 
 impl<'a> EventJson<'a> {
-    /// Renders an event with only the fields that operators may see. Signed URLs for server-sent event
-    /// streams are omitted, because they expire and every delivery of an event must be identical. Returns
-    /// `None` for an internal event, which is never published.
+    /// Renders an event with only the fields that operators may see. Every delivery of an event must be
+    /// identical, so the signed URLs of server-sent event streams are omitted: their expiry time would vary.
+    /// Returns `None` for an internal event, which is never published.
     pub(crate) fn new(shard: ShardId, event: &'a Event) -> Option<EventJson<'a>> {
         let signer = &StreamUrlSigner::NONE;
         let payload = match &event.payload {

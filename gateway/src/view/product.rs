@@ -117,8 +117,8 @@ impl<'a> ProductJson<'a> {
     }
 }
 
-/// Maps the Unix epoch, which is stored for an omitted `opens_at`, back to null. A client can then send a
-/// product response back in a `PUT` without changing the product.
+/// Returns `None` for the Unix epoch, which is the value stored for an omitted `opens_at`. The response then
+/// has null, so a client can send it back in a `PUT` without changing the product.
 pub(super) fn optional_opens_at(time: UnixMillis) -> Option<Timestamp> {
     (time != UnixMillis::default()).then_some(Timestamp(time))
 }

@@ -158,7 +158,8 @@ fn visible_next_action(action: &str, audience: ResponseAudience) -> Option<Value
 fn payment_error_json(error: &PaymentError) -> PaymentErrorJson<'_> {
     let (code, decline_code) = match error {
         PaymentError::Declined(decline) => (ErrorCode::PaymentDeclined, Some(&**decline)),
-        // Omit the provider's code: it concerns the merchant's account or this server, so it is only logged.
+        // The provider's error code is only logged, not returned, because it concerns the merchant's account
+        // or this server.
         PaymentError::RequestFailed(_) => (ErrorCode::PaymentRequestFailed, None),
         PaymentError::TimedOut => (ErrorCode::PaymentTimedOut, None),
         PaymentError::Cancelled => (ErrorCode::PaymentCancelled, None),

@@ -11,7 +11,7 @@ use crate::api_enum::ApiEnum;
 use crate::json::{SerializeAsString, Timestamp};
 use crate::schemas;
 
-/// The way in which buyers get a group's units.
+/// The way in which buyers get the units of a product group.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Access)]
 pub(crate) struct SaleModeJson<'a> {
@@ -63,7 +63,8 @@ struct QueueJson<'a> {
     active: u32,
     /// The number of admissions so far, not counting those by an operator.
     admitted_total: u64,
-    /// The number of admissions that ended without a reservation or an order although units were free.
+    /// The number of admitted buyers whose turn ended without a reservation or an order, although units were
+    /// available.
     no_show_total: u64,
     /// The seed that shuffled the buyers who joined before `opens_at`, in hexadecimal.
     #[schema(required)]
@@ -134,7 +135,7 @@ impl<'a> QueuePlaceJson<'a> {
             _ => return None,
         };
         let wait = entry.entries_ahead.and_then(|ahead| queue.estimated_wait(ahead));
-        // The status can still change in both cases. An admitted buyer who finds no free unit waits again. A
+        // Neither of these two statuses is final. An admitted buyer who finds no free unit waits again. A
         // waiting buyer can be admitted even after the sale ends, if an operator extends the sale.
         let can_change = matches!(entry.status, EntryStatus::Waiting | EntryStatus::Admitted);
         Some(QueuePlaceJson {
@@ -153,10 +154,10 @@ impl<'a> QueuePlaceJson<'a> {
 }
 
 const POLL_SECS_MAX: u64 = 60;
-/// The poll interval for a buyer whose turn could come at any moment, but who may also have a long wait.
+/// The poll interval for a buyer who is admitted, or who is near the front of a queue that is not admitting.
 const FRONT_OF_QUEUE_POLL_SECS: u64 = 2;
-/// The target rate of polls for a queue that has not been shuffled yet. (When a queue opens, it shuffles the
-/// buyers who joined early.) Spreading the polls to this rate keeps them from all arriving at the opening.
+/// The target total poll rate of buyers who wait for a queue to open and shuffle them. Their polls are spread
+/// out to this rate, so that they do not all arrive at the opening time.
 const UNSHUFFLED_QUEUE_POLLS_PER_SEC: u64 = 10_000;
 
 /// Returns the time until a buyer's next poll. It is at most a third of the time that an admitted buyer has
@@ -234,13 +235,14 @@ impl<'a> WaitlistEntryJson<'a> {
     }
 }
 
-/// A buyer's entry in a draw.
+/// A buyer's entry in a lottery draw.
 #[derive(Serialize, ToSchema)]
 #[schema(as = DrawEntry)]
 pub(crate) struct DrawEntryJson<'a> {
     #[schema(schema_with = schemas::product_group_id)]
     group: &'a str,
-    /// The entry's identifier in the draw's proof: 32 random bytes in hexadecimal.
+    /// The entry's identifier in the document that lets anyone verify the draw: 32 random bytes in
+    /// hexadecimal.
     ticket: String,
     product_id: &'a str,
     quantity: u32,

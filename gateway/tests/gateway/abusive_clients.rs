@@ -19,8 +19,8 @@ use crate::raw_http::{
 /// Maximum p99 latency that an abusive client may add for other clients.
 const ADDED_LATENCY_MAX: Duration = Duration::from_millis(50);
 
-/// Asserts that a normal client gets timely responses from `address`. The machine may be busy, so the
-/// baseline is measured at the same time on a separate thread, against an undisturbed server.
+/// Asserts that a normal client gets responses from `address` almost as fast as from an undisturbed server.
+/// Both servers are measured at the same time, so that other load on the machine affects them equally.
 async fn assert_responsive(address: SocketAddr) {
     let stop = Arc::new(AtomicBool::new(false));
     let baseline_thread = std::thread::spawn({

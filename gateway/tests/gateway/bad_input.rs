@@ -1,4 +1,5 @@
-//! Invalid input is rejected without side effects, with an error that names the field and its valid values.
+//! Tests that the gateway rejects invalid input without side effects, and that the error names the field and
+//! its valid values.
 
 use axum::body::{Body, Bytes};
 use axum::http::Method;

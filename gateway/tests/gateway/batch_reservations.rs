@@ -284,7 +284,8 @@ async fn batches_wait_for_capacity_and_keep_finished_results_at_the_deadline() {
 #[tokio::test(start_paused = true)]
 async fn concurrent_batch_uploads_are_limited() {
     let (fixture, mut uploads) = (service_auth_gateway(), JoinSet::new());
-    // A body of unknown length counts as the maximum size, so 16 stalled uploads use up the memory budget.
+    // The server limits the total size of the batch bodies that it is reading. A body of unknown length
+    // counts as the maximum size, so 16 stalled uploads reach that limit.
     for _ in 0..16 {
         fixture
             .post(BATCH_PATH)

@@ -165,8 +165,8 @@ async fn quantity_change_by_buyer_requires_challenge() {
     let resize =
         |quantity: u32| fixture.patch_reservation(&id, &json!({ "quantity": quantity })).buyer("b-1");
     resize(2).await.assert_problem(403, "challenge_required");
-    // Difficulty grows with the request count. Solve the second challenge, which is hard enough for the next
-    // request too.
+    // Difficulty doubles when the request count doubles. The first challenge would be too easy for the
+    // request that carries its solution, so fetch and solve a second one.
     let solution = solve_proof_of_work(&resize(2).await.assert_problem(403, "challenge_required"));
     resize(2).header("Challenge-Solution", &solution).await.assert_status(200);
     let reused = resize(3).header("Challenge-Solution", &solution).await;

@@ -22,8 +22,8 @@ fn erase_by_body(fixture: &GatewayFixture, buyer: &str) -> TestRequest {
     fixture.post("/v1/buyers/erase").json(&json!({ "buyer_id": buyer }))
 }
 
-/// Sells a phone to `buyer` and archives the product, because a running sale blocks erasure. Returns the
-/// order's id.
+/// Sells a phone to `buyer`, and returns the order's id. Also archives the product, because a buyer cannot be
+/// erased while the sale is running.
 async fn sell_and_archive_phone(fixture: &GatewayFixture, buyer: &str) -> String {
     fixture.create_product("phone", json!({})).await;
     let order = fixture.buy("phone", buyer).await;

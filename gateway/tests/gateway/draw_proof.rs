@@ -36,7 +36,7 @@ pub(crate) fn close_and_commit_draw(fixture: &GatewayFixture) {
     fixture.backend.run_queue_and_draw_tasks();
 }
 
-/// Lets the gateway's cached copy of the draw expire, and returns the draw. The clock must be paused.
+/// Lets the gateway's cached copy of the draw expire, and returns the draw. Tokio's clock must be paused.
 async fn current_draw(fixture: &GatewayFixture) -> Value {
     tokio::time::advance(Duration::from_millis(300)).await;
     fixture.get(DRAW_PATH).await.assert_status(200)

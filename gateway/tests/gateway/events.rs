@@ -133,8 +133,8 @@ async fn cursor_before_discarded_events_returns_410() {
     let fixture = open_auth_gateway().with_phone_product().await;
     let (_, cursor, _) = fetch_page(&fixture, "?limit=1").await;
     for shard in 0..SHARD_COUNT {
-        // A shard retains events only for subscribed consumers, and `events` is the only one. Unsubscribing
-        // it therefore discards the retained events.
+        // Discard the retained events by unsubscribing `events`, the consumer behind `GET /v1/events`. A
+        // shard retains events only for subscribed consumers, and this test has no other consumer.
         let name = || "events".parse().expect("valid name");
         let commands = [Command::Unsubscribe(name()), Command::Subscribe(name())];
         fixture.backend.apply(ShardId(shard), commands.into_iter().map(Proposal::new).collect());

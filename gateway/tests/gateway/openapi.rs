@@ -96,8 +96,8 @@ fn error_codes(document: &Value, operation: &Value) -> BTreeSet<String> {
     problems.flatten().filter_map(|code| code.as_str().map(str::to_owned)).collect()
 }
 
-/// Sends each example request body in the document to its route, and checks that it passes validation.
-/// Validation runs first, so a 404 or 409 also shows that the body is valid.
+/// Sends each example request body in the document to its route, and checks that the body passes validation.
+/// A route validates the body first, so a 404 or 409 also shows that the body is valid.
 #[tokio::test]
 async fn request_examples_are_accepted() {
     let (fixture, mut checked_count) = (open_auth_gateway(), 0);
@@ -139,7 +139,8 @@ async fn document_lists_error_codes_from_api_reference() {
             .find(|(described, _)| *described == route)
             .expect("route is in the OpenAPI document");
         let codes = error_codes(&document, operation);
-        // Skip the codes with status 402. They appear only inside a payment object, never as a response.
+        // Skip the codes with status 402. They appear only inside a payment object, so no route lists them as
+        // error responses.
         for code in ErrorCode::ALL.into_iter().filter(|code| code.status().as_u16() != 402) {
             let code = code.as_str();
             if section.contains(&format!("`{code}`")) {

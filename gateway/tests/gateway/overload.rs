@@ -34,8 +34,8 @@ async fn repeat_request_until(conn: &mut RawConnection, request: &str, is_done: 
 async fn new_client_evicts_only_the_longest_idle_connection() {
     let (shop, server) = server_with_connection_limit(3).await;
     let mut connections = join_all([server.connect(), server.connect(), server.connect()]).await;
-    // Use each connection for 5 ms, because the server compares idle times in milliseconds. Connection 1 ends
-    // up idle the longest.
+    // Make connection 1 the one that has been idle the longest. The server compares idle times in
+    // milliseconds, so use each connection for 5 ms.
     for index in [0, 1, 2, 0, 2] {
         let until = Instant::now() + Duration::from_millis(5);
         assert!(
@@ -58,8 +58,8 @@ async fn new_client_evicts_only_the_longest_idle_connection() {
     server.stop().await;
 }
 
-/// Two clients keep both connections busy: `served` gets successes and `refused` gets errors. Each new client
-/// must evict the `refused` connection.
+/// Two clients keep both connections busy: `served` gets successful responses and `refused` gets errors. Each
+/// new client must evict the `refused` connection.
 #[tokio::test]
 async fn busy_connections_are_evicted_at_a_bounded_rate_and_refused_clients_go_first() {
     let (shop, server) = server_with_connection_limit(2).await;
@@ -185,8 +185,8 @@ async fn assert_payments_have_priority(shop: &GatewayFixture, id: &str, status: 
         assert_eq!(shop.get(&forged).buyer("b-1").client_ip(client).await.status, status, "{client}");
     }
     assert_eq!(shop.get(&forged).buyer("b-4").token(SERVICE_TOKEN).await.status, status);
-    // A caller that is exempt from per-address limits also loses the priority after failed requests, unless
-    // it has a service token and names no buyer.
+    // These requests have no client IP address, so per-address limits do not apply. Repeated failures still
+    // cost the caller its priority, unless the caller sends a service token and no buyer id.
     for _ in 0..8 {
         assert_eq!(shop.get(&forged).await.status, 401);
     }

@@ -49,8 +49,8 @@ async fn accepted_params(token: &str, fields: &Value) -> PaymentParams {
     first
 }
 
-/// Absent, null and empty fields must all yield the default options. Default options are left out of the
-/// request hash that is stored with an idempotency key, so the hash stays the same as in earlier releases.
+/// Absent, null and empty fields must all yield the default options, which are left out of a request's hash.
+/// A retry then still matches the hash that an earlier release stored with the idempotency key.
 #[tokio::test]
 async fn absent_null_and_empty_fields_set_no_option() {
     let nulls = json!({

@@ -1,4 +1,4 @@
-//! Payments through the payment provider.
+//! Tests the HTTP endpoints for paying through the payment provider (Stripe).
 
 use engine::saga::ProviderResult;
 use engine::{DeclineCode, IntentId, NextAction};
@@ -123,7 +123,7 @@ async fn payment_can_be_retried_after_decline() {
     assert_eq!((&second["payment"]["try"], &second["payment"]["error"]), (&json!(2), &Value::Null));
 }
 
-/// Returns a `sdk_next_action` that the buyer completes with the provider's SDK.
+/// Returns a `next_action` that the buyer completes with the provider's SDK.
 fn sdk_next_action() -> Value {
     json!({ "type": "use_stripe_sdk", "use_stripe_sdk": { "stripe_js": "u" }, "client_secret": "pi_1_secret_2" })
 }

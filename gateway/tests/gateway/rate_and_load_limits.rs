@@ -106,7 +106,8 @@ async fn client_address_comes_from_trusted_proxy() {
         let fixture = gateway_with_limits(BuyerAuth::Open, LimiterConfig { proxies, ..ip_limits() });
         let via_proxy =
             |proxy: &str, client: &str| fixture.get("/v1/products").client_ip(proxy).header(name, client);
-        // The limit follows the client across proxies and ignores forged leading entries.
+        // The client shares one limit across all proxies. The first address in the header (9.9.9.9) could be
+        // forged by the client, so it is ignored.
         assert_eq!(via_proxy("10.0.0.1", forwarded).await.status, 200);
         assert_eq!(via_proxy("10.0.0.2", forwarded).await.status, 200);
         via_proxy("10.0.0.3", forwarded).await.assert_problem(429, "rate_limited");
@@ -224,8 +225,8 @@ async fn reservation_requests_are_shed_when_queue_delay_is_high() {
     fixture.reservation_request("phone", "b-64", "k", 1).await.assert_status(201);
 }
 
-/// Returns a gateway that allows one request in flight, a gate that blocks one reservation request in the
-/// backend, and the task that sent that request.
+/// Fills a gateway's only in-flight slot with a reservation request that is blocked in the backend. Returns
+/// the gateway, the gate that blocks the request, and the task that sent the request.
 async fn gateway_at_in_flight_limit() -> (GatewayFixture, Arc<RequestGate>, JoinHandle<TestResponse>) {
     let fixture = GatewayFixture::new(Config { in_flight_max: 1, ..test_config(BuyerAuth::Open) })
         .with_phone_product()

@@ -105,7 +105,8 @@ async fn refusals_include_limit_and_availability() {
     shop.put_product("phone", json!({ "stock": 2, "max_per_buyer": 5 })).await.assert_status(200);
     let sold_out = shop.reservation_request("phone", "b-2", "k", 2).await.assert_problem(409, "sold_out");
     assert_eq!((&sold_out["available"], &sold_out["may_return"]), (&json!(1), &json!(true)));
-    // Refusals with the same `detail` text must still have their own `available` and `may_return`.
+    // The next two refusals have the same `detail` text, but must differ in `may_return`. That field says
+    // whether reserved units may still return to stock.
     shop.create_product("three", json!({ "stock": 3, "max_per_buyer": 5 })).await;
     shop.create_product("two", json!({ "stock": 2, "max_per_buyer": 5 })).await;
     shop.reserve("three", "b-1").await;

@@ -157,8 +157,8 @@ async fn jwt_mode_gives_role_tokens_service_mode_access() {
     assert_access_matrix(&jwt::jwt_auth_gateway(), |rule| rule.expected_in_service_mode).await;
 }
 
-/// A buyer's JWT opens the same routes as the `Buyer-Id` header does in the `open` authentication mode. It
-/// opens no operator routes.
+/// A buyer's JWT grants access to the routes that the `Buyer-Id` header alone can use in the `open`
+/// authentication mode. It grants no access to operator routes.
 #[tokio::test]
 async fn buyer_jwt_grants_only_buyer_routes() {
     let shop = jwt::jwt_auth_gateway();

@@ -17,8 +17,8 @@ use crate::shard::inbox::{InternalWork, ShardInbox};
 use crate::shard::leader_info::LeaderInfo;
 use crate::shard::message::{ShardMessage, TimerDeadlines};
 
-/// Maximum time without a batch while a deadline is pending. A new leader's clock starts at or after the
-/// newest batch's timestamp, so a failover or restart can set the clock back by at most this interval.
+/// Maximum time without a batch while a deadline is pending. This limits how far a failover or restart can
+/// set the shard's clock back, because a new leader's clock starts at or after the newest batch's timestamp.
 const BATCH_INTERVAL_MAX: DurationMillis = DurationMillis(1_000);
 /// Minimum time between two requests for a batch, so that deadlines that are close together share a batch.
 const BATCH_REQUEST_INTERVAL_MIN_MS: u64 = 10;

@@ -39,7 +39,8 @@ const FAST_TICK_INTERVAL: Duration = Duration::from_millis(10);
 const IDLE_TICK_INTERVAL: Duration = Duration::from_millis(100);
 /// Delay before reporting a failed leadership check, to avoid a tight retry loop.
 const LEADERSHIP_CHECK_BACKOFF: Duration = Duration::from_millis(10);
-/// Capacity retained in the action buffer: enough for the replies to a full batch and related actions.
+/// Capacity that the action buffer keeps after a burst. It fits a reply to each command of a full batch, and
+/// as many other actions.
 const ACTIONS_CAPACITY: usize = 2 * COMMANDS_PER_BATCH;
 
 pub(crate) struct InventoryDeps {
@@ -59,7 +60,8 @@ pub(crate) struct InventoryDeps {
     /// Queue of pending payment provider work, such as captures and refunds. Filled only while this node
     /// leads.
     pub(crate) payment_tasks: Arc<PaymentTaskQueue>,
-    /// Publishes the Raft term, clock and hashing secret while this node leads and is ready to serve.
+    /// Publishes the Raft term, the shard's clock and its secret for hashing idempotency keys, while this
+    /// node leads and is ready to serve.
     pub(crate) leader_info: watch::Sender<Option<LeaderInfo>>,
     pub(crate) deadlines: DeadlineSender,
     /// Publisher of the pending work for queues (waiting rooms) and draws (lotteries).
@@ -119,8 +121,8 @@ impl InventoryActor {
             self.on_work(ctx, reading, work);
         }
         if self.admit_requests(REQUESTS_BEFORE_YIELD) && !self.is_drain_scheduled {
-            // Continue in a spawned future. If the actor sent itself a message instead, actix would handle it
-            // without letting other tasks on this thread run.
+            // Continue in a spawned future, so that other tasks on this thread can run first. If the actor
+            // sent itself a message instead, actix would handle it without yielding.
             self.is_drain_scheduled = true;
             ctx.spawn(wrap_future(tokio::task::yield_now()).map(|(), actor: &mut InventoryActor, ctx| {
                 actor.is_drain_scheduled = false;

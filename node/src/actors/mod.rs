@@ -12,8 +12,8 @@ use engine::DurationMillis;
 use raft::fatal_exit::abort_on_panic;
 use tokio::time::Instant;
 
-/// Longer timer delays are shortened to this. Firing early is harmless, because each actor checks what is
-/// due.
+/// Longer timer delays are shortened to this. Firing early is harmless, because an actor checks the time
+/// itself before it does any scheduled work.
 const TIMER_DELAY_MAX: Duration = Duration::from_secs(3_600);
 
 /// Returns a future that runs `actor` until it stops. Unlike `Actor::start`, it does not swallow a panic.
@@ -42,7 +42,8 @@ impl ActorTimer {
         }
     }
 
-    /// Cancels the timer. The `on_timer` callback given to [`ActorTimer::fire_within`] must call this first.
+    /// Cancels the timer. The `on_timer` callback must call this first, or the fired timer would still count
+    /// as pending and [`ActorTimer::fire_within`] would not start a new one.
     fn clear<A: Actor<Context = Context<A>>>(&mut self, ctx: &mut Context<A>) {
         if let Some((_, handle)) = self.0.take() {
             ctx.cancel_future(handle);

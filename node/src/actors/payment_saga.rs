@@ -32,8 +32,8 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 /// deliver its result.
 const COMPLETIONS_MAX: usize = 1_024;
 
-/// Returns this node's estimate of the time on a shard's clock, which timestamps the shard's log entries. It
-/// is used only to measure delays and deadlines.
+/// Returns this node's estimate of the time on a shard's clock (the clock that timestamps the shard's log
+/// entries). The estimate is used only to measure delays and deadlines.
 pub type ShardClock = Arc<dyn Fn(ShardId) -> UnixMillis + Send + Sync>;
 
 pub struct SagaDeps<J> {
@@ -189,7 +189,8 @@ impl<J: ReportWriter> SagaActor<J> {
             SagaAction::Call(id, call, deadline) => {
                 let (deadline, cancel) = (self.local_deadline(id, deadline), self.register_cancel_token(id));
                 self.spawn(id, async move {
-                    // No HTTP request triggers this call directly, so its span joins the reservation's trace.
+                    // This call has no incoming HTTP request whose trace it could join, so it joins the trace
+                    // of its reservation.
                     let span = Span::for_entity(id.reservation().0, call.endpoint.name());
                     OperationOutcome::Call(
                         traces::in_span(span, provider.call(&call, deadline, &cancel)).await,

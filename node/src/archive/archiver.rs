@@ -27,11 +27,12 @@ use crate::shard::request::ShardOp;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum interval between checks for finished sales. Each check visits every product.
 const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(60);
-/// Maximum interval between scans of a shard whose finished sales still have orders in memory. The interval
-/// doubles up to this limit, so that orders that settle one by one do not each get a file.
+/// Maximum interval between scans for orders to archive. While finished sales still have orders in memory,
+/// the interval doubles up to this limit. Otherwise orders that settle one by one would each get a file.
 const SCAN_INTERVAL_MAX: Duration = Duration::from_secs(600);
-/// Delay between a scan and writing its first file. A command on an archived order first restores the order.
-/// The delay lets that command run before the order is archived again.
+/// Delay between a scan and writing its first file. A command on an archived order runs in two steps: the
+/// order is restored to memory, then the command is applied. The delay keeps the archiver from archiving the
+/// order again between those steps.
 const RESTORE_GRACE: Duration = Duration::from_secs(1);
 /// Ratio of the pause after writing a file to the time that writing it took. The pause leaves disk and CPU to
 /// running sales.
@@ -50,8 +51,8 @@ struct Archiver<'a> {
     publish_lock: Mutex<()>,
 }
 
-/// Runs the archive and rewrite loops until cancelled. A rewrite is the last step of erasing a buyer's data,
-/// so rewrites neither wait for archiving nor depend on `archive_after`.
+/// Runs the archive and rewrite loops until cancelled. Rewrites run even if archiving is busy or turned off
+/// (`archive_after` is `None`), because a rewrite is the last step of erasing a buyer's personal data.
 pub(super) async fn run(context: &ArchiveContext, archive_after: Option<Duration>) {
     let archiver = Archiver { context, publish_lock: Mutex::new(()) };
     let archiving = OptionFuture::from(archive_after.map(|after| archiver.run_archive_loop(after)));
@@ -69,7 +70,7 @@ impl Archiver<'_> {
                 let shard = self.context.archive.shard(replica.shard);
                 let outage = &shard.archiver_outage;
                 let Some(now) = log_time_if_leader(replica) else {
-                    // This node does not lead, so the new leader retries whatever failed.
+                    // This node does not lead, so forget its failures. The leader retries the work.
                     outage.clear();
                     (*due_at, *interval) = (Instant::now(), check_interval);
                     continue;
@@ -147,9 +148,9 @@ impl Archiver<'_> {
         for _ in 0..ADD_FILE_ATTEMPTS_MAX {
             let Some(view) = peer_calls::archive_view(replica).await else { break };
             let generation = view.manifest.generation();
-            // Give up in two cases. If the last attempt was refused although the generation is unchanged, an
-            // order has changed. If a buyer was erased since the scan, their data must not reach the disk
-            // again.
+            // Give up if the last attempt failed and the generation is still the same, because then an order
+            // must have changed. Also give up if a buyer's personal data was erased since the scan, because
+            // `bytes` still contains that data.
             if tried_generation.replace(generation) == Some(generation)
                 || has_erased_buyer(&view, scanned_generation, orders)
             {
@@ -233,16 +234,16 @@ impl Archiver<'_> {
     }
 }
 
-/// Returns the shard's log time, if this node leads the shard and the shard's state machine version supports
-/// archiving.
+/// Returns the time on the shard's replicated clock, if this node leads the shard and the shard's state
+/// machine version supports archiving.
 fn log_time_if_leader(replica: &Replica) -> Option<UnixMillis> {
     let now = replica.leader_info.borrow().as_ref()?.clock.now(ClockReading::now());
     (replica.stats.active_state_machine_version() > engine::INITIAL_STATE_MACHINE_VERSION).then_some(now)
 }
 
-/// Proposes empty batches until the shard's log time reaches `now`, for at most [`COMMAND_TIMEOUT`]. An order
-/// cannot be archived until its old reservation and idempotency records are purged, and the shard purges them
-/// only when it applies a batch.
+/// Proposes empty batches until the shard's replicated clock reaches `now`, for at most [`COMMAND_TIMEOUT`].
+/// This makes an idle shard purge its old reservation and idempotency records, which it does only when it
+/// applies a batch. An order cannot be archived while such records of it remain.
 async fn advance_log_time_to(replica: &Replica, now: UnixMillis) {
     let deadline = Instant::now() + COMMAND_TIMEOUT;
     while Instant::now() < deadline

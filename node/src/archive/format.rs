@@ -6,9 +6,9 @@
 //! | Table | Magic and format (8 bytes), position count (2), end offset of each record (4 each), CRC-32C (4) |
 //! | Each record | CRC-32C of the order (4), the encoded order. An empty position has no bytes. |
 //!
-//! A position is an order's index in its file. The shard's manifest (its in-memory list of archive files)
-//! also stores the position count, which gives the table's size. Fetching one order therefore takes two
-//! reads: the table and the record.
+//! A position is an order's index in its file. Fetching one order takes only two reads: the table and the
+//! record. The table's size is known in advance, because the shard's manifest (its in-memory list of archive
+//! files) also stores the position count.
 
 use std::io;
 use std::ops::Range;

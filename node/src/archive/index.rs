@@ -1,5 +1,5 @@
-//! An index that finds orders in this node's archive files. It can be deleted, because it is rebuilt from
-//! those files. All methods block.
+//! An index that finds orders in this node's archive files (old orders moved to disk). The index can be
+//! deleted, because it is rebuilt from those files. All methods block.
 //!
 //! An entry is a database key without a value. Its big-endian fields are: shard (2 bytes), kind of
 //! [`OrderKey`] (1), hash of that key (8), file number (8) and the order's position in the file (2). Hashes
@@ -74,7 +74,8 @@ impl IndexEntryBuilder {
     }
 
     fn entry(&self, key: &OrderKey, file_number: u64, position: u16) -> IndexEntry {
-        // An id's hash starts with its timestamp, which keeps the entries of one file on few database pages.
+        // An id's hash starts with the id's timestamp. Orders in one file have similar timestamps, so their
+        // entries land on few database pages.
         let hash_id = |millis: u64, random: u64| (millis << 20 | random & 0xf_ffff).to_be_bytes();
         let hash_text = |text: &str| {
             let digest = Sha256::new_with_prefix(self.secret).chain_update(text).finalize();
@@ -126,8 +127,8 @@ struct IndexCoverage {
     /// Maps a file number to the oldest version of that file that is fully indexed. Rewriting a file can only
     /// remove orders, so later versions are fully indexed too.
     versions: BTreeMap<u64, u64>,
-    /// The last generation (revision number) of the [`ArchiveManifest`] whose files were all found to be
-    /// indexed. It saves most lookups from checking every file.
+    /// The last [`ArchiveManifest`] generation (revision number) whose files were all indexed. While the
+    /// generation is unchanged, a lookup need not check each file again.
     covered_generation: Option<u64>,
 }
 
@@ -201,8 +202,8 @@ impl ArchiveIndex {
     ) -> io::Result<PositionsByFile> {
         let (first, last) = (builder.entry(key, 0, 0), builder.entry(key, u64::MAX, u16::MAX));
         let positions = self.with_open_index(|open| {
-            // Start the transaction under the lock, so that it sees the entries of every file that was
-            // checked.
+            // Start the read transaction while `coverage` is locked. Otherwise an update could remove a
+            // file's entries between the coverage check and the read.
             let mut coverage = lock(&open.coverage);
             if !coverage.entry(builder.shard.0).or_default().covers(manifest) {
                 return Ok(None);
@@ -246,8 +247,8 @@ impl ArchiveIndex {
                 };
             }
             drop((entries, files));
-            // Readers may rely on a file only while all of its entries are committed. So stop counting files
-            // as indexed before the commit, and start counting new ones only after it.
+            // A file may count as indexed only while all of its entries are committed. Therefore, drop the
+            // coverage of removed files before the commit, and add the coverage of new files after it.
             open.set_versions(shard, update, |old, new| old.zip(new).map(|(old, new)| old.max(new)));
             transaction.commit()?;
             open.set_versions(shard, update, |_, new| new);

@@ -1,8 +1,8 @@
 //! Background maintenance of the archive (the files that hold the orders of finished sales).
 //!
 //! A shard's replicated manifest lists its archive files. Every replica keeps its local files, their index
-//! and its Raft snapshot consistent with that manifest. It also slowly rereads (scrubs) the files to find
-//! damage.
+//! and its Raft snapshot consistent with that manifest. Each replica also slowly rereads (scrubs) its files
+//! to find damage.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -26,8 +26,8 @@ use crate::replica::Replica;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum pause between two maintenance rounds, even if reads of the archive are waiting for the next round.
 const ROUND_PAUSE_MIN: Duration = Duration::from_millis(10);
-/// Maximum number of files that one round fetches, indexes or deletes for a shard. A round updates the index
-/// in one transaction for all its files, because even a single file changes pages all over the index.
+/// Maximum number of files that one round fetches, indexes or deletes for a shard. These files share one
+/// index transaction, because a transaction rewrites pages all over the index even for a single file.
 const FILES_PER_ROUND: usize = 32;
 /// Pause after each file that the scrub has read.
 const SCRUB_INTERVAL: Duration = Duration::from_secs(10);
@@ -35,8 +35,8 @@ const SCRUB_INTERVAL: Duration = Duration::from_secs(10);
 const SNAPSHOT_DEBOUNCE: Duration = Duration::from_secs(1);
 /// Maximum time from a change of the archive to the next snapshot, if the archive keeps changing.
 const SNAPSHOT_DELAY_MAX: Duration = Duration::from_secs(300);
-/// Each order in memory adds this much to the minimum interval between snapshots that archive changes
-/// trigger. This keeps a large state from being written continuously.
+/// The minimum interval between archive-triggered snapshots grows by this much for each order in memory. This
+/// keeps a large shard from writing snapshots continuously.
 const SNAPSHOT_INTERVAL_PER_ORDER: Duration = Duration::from_micros(100);
 
 /// The progress of one replica's maintenance.
@@ -75,8 +75,8 @@ struct PendingSnapshot {
     last_change_at: Instant,
 }
 
-/// Maintains the archives of all local replicas until the future is dropped. Sends no message to the actor of
-/// a shard that has not changed.
+/// Maintains the archives of all local replicas until the future is dropped. A shard that has not changed is
+/// skipped, so that its actor is not woken.
 pub(super) async fn run(context: &ArchiveContext) {
     let mut shards: BTreeMap<ShardId, MaintenanceState> = BTreeMap::new();
     let mut is_reader_waiting = false;
@@ -111,7 +111,7 @@ async fn maintain(
 ) -> bool {
     let shard = context.archive.shard(replica.shard);
     let applied = replica.raft.metrics().borrow_watched().last_applied.map_or(0, |last| last.index);
-    // A read that fails can close the index. If a read is waiting, run a round, which reopens the index.
+    // Run a round if a read is waiting: a failed read may have closed the index, and a round reopens it.
     let needs_index = is_reader_waiting && state.generation > 0;
     if shard.files.take_changed() || needs_index || state.idle_at_index != Some(applied) {
         state.idle_at_index = None;
@@ -344,8 +344,8 @@ async fn snapshot_if_due(replica: &Replica, state: &mut MaintenanceState) {
     }
 }
 
-/// Verifies one file at a time, with its index entries, until the future is dropped. If an interrupted
-/// request left an erased buyer's data in the file, the shard's leader also resumes that erasure.
+/// Verifies one file at a time, with its index entries, until the future is dropped. An interrupted erasure
+/// can leave a buyer's personal data in a file. The shard's leader resumes such erasures here.
 pub(super) async fn scrub(context: &ArchiveContext) {
     loop {
         sleep(SCRUB_INTERVAL).await;

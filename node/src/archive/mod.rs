@@ -93,11 +93,10 @@ pub(crate) struct Archive {
 struct ShardArchive {
     id: ShardId,
     files: ArchiveFileStore,
-    /// Builds index entries. It hashes with the shard's replicated secret key, so it is unset until the
-    /// replica has that key.
+    /// Builds index entries, which are hashed with the shard's replicated secret key. This field is unset
+    /// until the replica has that key.
     entry_builder: OnceLock<IndexEntryBuilder>,
-    /// The newest generation (version number) of the manifest whose files are all stored and indexed on this
-    /// node.
+    /// The newest manifest generation (version number) for which this node has stored and indexed all files.
     synced_generation: watch::Sender<u64>,
     /// Whether a file still contains orders that were moved back into memory, and so needs a rewrite.
     needs_rewrite: AtomicBool,

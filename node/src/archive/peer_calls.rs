@@ -74,8 +74,8 @@ impl Archive {
         response.map(Bytes::from).map_err(Refusal::failed)
     }
 
-    /// Returns whether `node`, which may be this node, has every archive file of the shard that this node has
-    /// or can still fetch.
+    /// Returns whether `node` has all of the shard's archive files. `node` may be this node. A file is
+    /// ignored if it is lost, which means that neither this node nor a reachable peer has it.
     pub(crate) async fn is_copied_to(&self, replica: &Replica, peers: &PeerPool, node: NodeId) -> bool {
         let Some(view) = archive_view(replica).await else { return false };
         let files = &self.shard(replica.shard).files;
@@ -86,8 +86,9 @@ impl Archive {
                 send_request(peers, node, replica.shard, encode_request(&ArchiveRequest::HasAll(ids))).await;
             response.is_ok_and(|response| codec::decode(&response).unwrap_or(false))
         };
-        // Return `false` while this node can still fetch a missing file from a peer. Ignore a file that no
-        // reachable node has, because it would block moving the replica to `node`.
+        // If a peer has a file that this node lacks, return `false` until this node has fetched it. A lost
+        // file is ignored, because the caller would otherwise wait for it forever before moving a replica to
+        // `node`.
         for id in missing {
             for peer in peers.connected_nodes() {
                 if has_all(peer, vec![id]).await {
@@ -202,8 +203,8 @@ pub(super) async fn fetch_file(
     send_request(peers, node, shard, encode_request(&ArchiveRequest::Fetch(id))).await
 }
 
-/// Returns whether the shard's leader is known to run the initial state machine version. That version has no
-/// archive.
+/// Returns whether the shard's leader is known to run the initial state machine version. That version does
+/// not support archives.
 pub(super) async fn leader_runs_initial_state_machine(
     slot: &ReplicaSlot,
     own_id: NodeId,

@@ -48,8 +48,8 @@ impl ArchiveView {
         self.manifest.files().len() == 0
     }
 
-    /// Returns the command that moves `order` back into memory. If the buyer's personal data was erased, it
-    /// is redacted from the order, so that it does not enter the Raft log again.
+    /// Returns the command that moves `order` back into memory. If the buyer's personal data was erased, the
+    /// order is redacted first, so that the erased data does not enter the Raft log again.
     pub(super) fn restore_command(
         &self,
         file: &ArchiveFile,
@@ -60,7 +60,8 @@ impl ArchiveView {
         RestoreOrder { file: file.id, position, order }
     }
 
-    /// Returns a restore command for each order in `content` that still contains the id of an erased buyer.
+    /// Finds the orders in `content` that still contain the id of a buyer whose personal data was erased.
+    /// Returns commands that restore redacted copies of these orders.
     pub(super) fn unfinished_erasures(&self, file: &ArchiveFile, content: &FileOrders) -> Vec<RestoreOrder> {
         let orders = format::archived_orders(file, content).filter(|(_, order)| !order.buyer().is_erased());
         let commands = orders.map(|(position, order)| self.restore_command(file, position, order.clone()));
@@ -89,8 +90,8 @@ impl ListQuery {
 }
 
 impl Archive {
-    /// Returns up to `limit` archived orders that matched `key` when they were archived. Each is redacted and
-    /// wrapped in the command that would restore it.
+    /// Returns up to `limit` archived orders that matched `key` when they were archived. Each order is
+    /// wrapped in the command that would move it back into memory. Erased personal data is redacted.
     pub(super) async fn find(
         &self,
         view: &ArchiveView,
@@ -216,7 +217,7 @@ impl ShardArchive {
     }
 }
 
-/// Returns whether `position` holds an order that has not been restored.
+/// Returns whether `position` holds an order that has not been moved back into memory.
 fn is_archived(file: &ArchiveFile, reader: &OrderReader<'_>, position: u16) -> bool {
     reader.has_record(position) && !file.restored_positions.contains(&position)
 }
@@ -241,8 +242,8 @@ fn positions_after<'a>(
 }
 
 impl Node {
-    /// Merges archived orders into `in_memory_page`, a page of the orders in memory. `in_memory_page` and `views` must have been
-    /// read from the same state of each shard.
+    /// Merges archived orders into `in_memory_page`. That page and `views` must have been read from the same
+    /// state of each shard.
     pub async fn merge_archived_orders(
         &self,
         views: &[ArchiveView],

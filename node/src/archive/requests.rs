@@ -23,11 +23,11 @@ use crate::route::Router;
 use crate::shard::request::ShardOp;
 
 /// Pause before the local replica or archive is read again, or a command is retried. After refusing a
-/// command, the leader rejects commands with the same idempotency key unless they arrived later. The pause
-/// ensures that a retry does.
+/// command, the leader accepts the same idempotency key only in a command that arrived after the refusal. The
+/// pause makes a retry arrive late enough.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
-/// How long before the deadline a lookup gives up, so that the client is told that the request had no effect
-/// instead of that its outcome is unknown.
+/// How long before the deadline a lookup gives up. The client then learns that the request had no effect. At
+/// the deadline itself, the outcome would be reported as unknown.
 const DEADLINE_MARGIN: Duration = Duration::from_millis(50);
 /// Maximum number of archived orders that are restored at once while a buyer is erased.
 const CONCURRENT_RESTORES_MAX: usize = 64;
@@ -77,7 +77,7 @@ impl OrderRef {
     }
 }
 
-/// Where an order is in one state of a replica.
+/// Where a replica stores an order at the time of a lookup.
 #[derive(Encode, Decode)]
 pub(crate) enum OrderLocation {
     Memory,
@@ -108,9 +108,10 @@ impl Node {
         target: &OrderRef,
         deadline: Instant,
     ) -> Result<CommandResult, SubmitError> {
-        // Create the request before restoring the order, because creating it records its arrival time. If the
-        // leader refuses a duplicate (same idempotency key) during the restore, it then sees that this
-        // request arrived before that refusal, and rejects it too.
+        // Create the request before restoring the order, because creating it records its arrival time. During
+        // the restore, the leader may refuse a client's retry with the same idempotency key. This request
+        // must then not run either, and the leader ensures that by rejecting requests that predate the
+        // refusal.
         let request = self.router().request_without_timeout(shard, op.clone(), deadline);
         if matches!(op, ShardOp::Command(..))
             && let Ok(Some((_, OrderLocation::Archive(order)))) =
@@ -136,9 +137,9 @@ impl Node {
                         .or(Err(SubmitError::Unavailable))?;
                 }
                 ((generation, OrderLocation::Memory), _) => {
-                    // If the archive has not changed since the previous lookup, the order was in memory
-                    // throughout the last attempt. Archiving then did not cause the refusal, so the refusal
-                    // is final.
+                    // The generation counts changes to the archive. If it is the same as in the previous
+                    // lookup, the order was in memory throughout the last try. Archiving then did not cause
+                    // the `NotFound` refusal, so the refusal is final.
                     if previous_generation.replace(generation) == Some(generation) {
                         break;
                     }
@@ -230,7 +231,8 @@ impl Node {
         }
     }
 
-    /// Erases a buyer from the state and archive of every shard. After an error, call it again.
+    /// Erases a buyer's personal data from the state and archive of every shard. After an error, call it
+    /// again.
     ///
     /// Once this returns, reads no longer show the buyer. The leaders then rewrite the affected archive
     /// files.
@@ -267,7 +269,8 @@ impl Node {
         deadline: Instant,
     ) -> Result<(), SubmitError> {
         if !self.serves_shard(shard) {
-            // Later reads may use any replica, and must not show the buyer.
+            // Later reads may go to any replica and must not show the buyer. So require a replica that has
+            // applied the shard's newest event.
             self.require_event_sequence(shard, self.newest_event_sequence(shard, deadline).await?);
             let timeout = deadline.saturating_duration_since(Instant::now());
             return self.read_remote(shard, RemoteRead::RestoreErasedOrders(buyer.clone()), timeout).await;

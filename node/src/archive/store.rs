@@ -85,7 +85,7 @@ impl ArchiveFileStore {
         self.has_changed_files.swap(false, Ordering::AcqRel)
     }
 
-    /// Returns the size of all files. Blocks to measure the files that [`ArchiveFileStore::load`] found.
+    /// Returns the total size of all files. Does blocking I/O for each file whose size is not yet known.
     pub(super) fn total_bytes(&self) -> u64 {
         let is_unmeasured =
             |id: &ArchiveFileId| lock(&self.files).get(id).is_some_and(|file| file.size_bytes.is_none());

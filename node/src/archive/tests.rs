@@ -103,8 +103,8 @@ fn every_changed_bit_and_truncation_is_detected() {
     }
 }
 
-/// Corrupts one byte of an archive file's leading table, or of an order record. Recomputes the checksum so
-/// that the corrupt data reaches the decoder.
+/// Corrupts one byte of the table at the start of an archive file, or one byte of an order record. Recomputes
+/// the checksum so that the corrupt data reaches the decoder.
 #[test]
 fn decoding_corrupt_tables_and_records_does_not_panic() {
     let Fixture { orders, bytes, .. } = Fixture::new();

@@ -26,7 +26,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(800);
 /// Interval between repeated log messages about an ongoing mismatch.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
-/// Maximum number of hashes per request. A peer normally requests at most 24.
+/// Maximum number of hashes that a peer may request at once. A correct peer requests at most 24.
 const HASHES_PER_REQUEST_MAX: usize = 64;
 
 /// Checks every shard until `stop` is cancelled, with one small call per shard and peer each second. Before a

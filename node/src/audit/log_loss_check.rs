@@ -35,8 +35,8 @@ pub(crate) struct LogLoss {
 }
 
 impl LogLoss {
-    /// Returns whether the entries missing in `previous` are still missing. A loss must be seen twice as a
-    /// precaution, because acting on it permanently stops the node from starting.
+    /// Returns whether the entries missing in `previous` are still missing. A node that reports a loss can
+    /// never start again, so as a precaution it reports only a loss that two successive checks find.
     fn persists_since(&self, previous: LogLoss) -> bool {
         self.leader_term == previous.leader_term && self.log_len <= previous.acked_index
     }
@@ -89,8 +89,9 @@ pub(crate) fn find_loss(
     vote: Vote,
     last_index: Option<u64>,
 ) -> Option<LogLoss> {
-    // A tombstone means that this node was removed from the shard and deleted its earlier replica on purpose.
-    // A leader that missed the removal still reports what that replica acknowledged, which is not a loss.
+    // A tombstone means that this node was once removed from the shard and deleted its replica on purpose. A
+    // leader that missed the removal still reports the entries that the deleted replica acknowledged. Their
+    // absence is not a loss.
     if replica.tombstone.is_some_and(|tombstone| tombstone.covers_index(acked_index)) {
         return None;
     }

@@ -10,9 +10,9 @@ use engine::limits::PRODUCTS_PER_SHARD;
 use engine::snapshot::ProductAudit;
 use tokio::time::{Duration, Instant};
 
-/// Maximum size of a page, estimated in rows of up to 230 bytes. A full page fills a third of the largest
-/// frame. A product counts as one row, plus one for each currency of its payments, plus one for every two
-/// shards that share its stock.
+/// Maximum size of a page, in rows. A row is a unit for estimating size, and stands for up to 230 bytes. A
+/// full page fills a third of the largest frame. A product counts as one row, plus one for each currency of
+/// its payments, plus one for every two shards that share its stock.
 const ROWS_PER_PAGE: usize = 12_288;
 /// Maximum cached audits per replica: one per requesting peer, plus a few audits that a peer stopped reading.
 /// The oldest is evicted first.
@@ -102,8 +102,9 @@ impl AuditPageCache {
     }
 }
 
-/// Returns how many of `products` fit in one page. A page always takes the first product. One product cannot
-/// overflow a frame, because the number of currencies is bounded.
+/// Returns how many of `products` fit in one page. The first product is always included, even if it exceeds
+/// [`ROWS_PER_PAGE`]. It still fits in a frame, because a product has payment totals for a bounded number of
+/// currencies.
 fn page_len(products: &[ProductAudit]) -> usize {
     let rows = products.iter().scan(0, |rows, product| {
         let lane_count = product.lane.0.as_ref().map_or(0, |lane| lane.links.len());

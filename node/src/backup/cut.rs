@@ -2,7 +2,7 @@
 //! between those shards.
 //!
 //! A product's stock can be split over several shards, and each share is called a lane. Transfers between
-//! lanes are paused while every shard that has a lane is snapshotted. See ADR 15.
+//! lanes are paused while those shards are snapshotted. See ADR 15.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -48,9 +48,9 @@ impl Node {
     /// Makes the leader of each shard with a lane take a snapshot, which [`Node::download_cut_snapshot`] can
     /// then fetch. The snapshots include every write acknowledged before the call.
     ///
-    /// The pause can miss a transfer that an earlier leader proposed, or a product that is not yet in this
-    /// node's product cache. The caller must therefore check the cut with
-    /// [`engine::lanes::check_consistent_cut`].
+    /// The caller must check the cut with [`engine::lanes::check_consistent_cut`], because it can still be
+    /// inconsistent. Pausing does not stop a transfer that an earlier leader proposed, and it can miss a
+    /// product that is not yet in this node's product cache.
     pub async fn take_consistent_cut(&self) -> Result<BTreeMap<ShardId, CutSnapshotId>, BackupSnapshotError> {
         let id = new_export_id();
         let mut snapshot_ids = BTreeMap::new();
@@ -62,8 +62,8 @@ impl Node {
                     .insert(shard, CutSnapshotId { node: leader.ok_or(BackupSnapshotError::NoQuorum)?, id });
             }
         }
-        // Pausing these leaders is enough: all commands between a product's lanes are sent by the node that
-        // leads the shard of the product's first lane.
+        // Only these leaders need to pause. Every transfer of a product's stock is sent by one of them: the
+        // leader of the shard that has the product's first lane.
         let leaders: BTreeSet<NodeId> = snapshot_ids.values().map(|snapshot_id| snapshot_id.node).collect();
         let send = |node, shard, request, deadline| {
             let client = self.export_client(node);

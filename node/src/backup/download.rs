@@ -29,8 +29,8 @@ pub struct SnapshotDownload {
 }
 
 impl Node {
-    /// Like [`Node::take_backup_snapshot`], but returns a stream, and also works for a shard that this node
-    /// does not serve.
+    /// Streams a snapshot of `shard` that includes every write acknowledged before this call. If this node
+    /// has no replica of the shard, the snapshot comes from a peer.
     pub async fn download_snapshot(
         &self,
         shard: ShardId,

@@ -1,8 +1,8 @@
 //! Keeps a node's state for backups in progress, and serves their snapshot downloads.
 //!
-//! A product's stock can be split across shards, and each shard's share is called a lane. A backup pauses the
-//! commands that act across lanes while it snapshots those shards, so that the snapshots agree with each
-//! other. That set of snapshots is called a cut.
+//! A product's stock can be split across shards, and each shard's share is called a lane. A backup takes a
+//! cut: a set of snapshots of those shards that must agree with each other. During the cut, the backup pauses
+//! lane commands, which coordinate the lanes of a product.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -29,11 +29,11 @@ use crate::shard::state_machine;
 
 /// Maximum time for which one cut pauses lane commands, even if the node that started the cut fails.
 pub(super) const LANE_PAUSE_MAX: Duration = Duration::from_secs(2);
-/// How long a snapshot of a cut is kept until its download starts. The time is long because the cut's other
-/// snapshots may be downloaded first.
+/// How long a cut's snapshot is kept if its download has not started. The time is long because the cut's
+/// other snapshots may be downloaded first.
 const CUT_SNAPSHOT_TTL: Duration = Duration::from_secs(3_600);
-/// How long a snapshot is kept after the last request for it. This is longer than a download waits for the
-/// file to be written, so the snapshot cannot expire during that wait.
+/// How long a snapshot is kept after the last request for it. A request may wait for the file to be written,
+/// but it times out before the snapshot can expire.
 const IDLE_TTL: Duration = Duration::from_secs(180);
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum snapshots kept per shard, because each may occupy a file on disk.
@@ -124,8 +124,8 @@ impl SnapshotExports {
                     meta,
                     state,
                 );
-                // Write the file now, not at download time. `state` is a copy-on-write view, so its memory
-                // use grows with every page that the shard changes while the view exists.
+                // Write the file now, not at download time, so that `state` is dropped soon. `state` is a
+                // copy-on-write view, and its memory use grows with every page that the shard changes.
                 let task = AbortOnDropHandle::new(tokio::spawn(write));
                 let file = task.map(|joined| joined.unwrap_or_else(|error| Err(error.to_string())));
                 self.retain_snapshot(shard, id, file.boxed().shared(), CUT_SNAPSHOT_TTL);

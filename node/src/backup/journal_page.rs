@@ -1,5 +1,5 @@
-//! The format in which a backup downloads a shard's event journal, one page at a time. Pages exist only
-//! during the transfer and are not stored.
+//! The format in which a backup downloads a shard's journal (its stored events), one page at a time. Pages
+//! exist only during the transfer and are not stored.
 
 use std::io;
 
@@ -83,7 +83,7 @@ mod tests {
                 let mut bytes = original.clone();
                 bytes[position] ^= mask;
                 assert!(JournalPage::from_bytes(&bytes, 4, 6).is_err(), "byte {position}, mask {mask}");
-                // With a matching checksum, the change reaches the decoder.
+                // Recompute the checksum, so that the changed byte reaches the decoder.
                 bytes.truncate(bytes.len() - 4);
                 bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
                 assert!(

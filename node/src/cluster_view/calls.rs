@@ -15,7 +15,7 @@ use crate::call;
 
 /// Timeout for asking a shard's leader to confirm the membership.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
-/// Pause after every voter has been tried.
+/// Pause before a call is retried, once it has failed on every voter of the shard.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 impl ClusterView {
@@ -38,8 +38,8 @@ impl ClusterView {
     /// still leads. Returns `None` if no leader confirms that, or if a membership change is uncommitted.
     pub(crate) async fn confirmed_members(&self, shard: ShardId) -> Option<Members> {
         self.0.replicas.slot(shard)?;
-        // Use the leader that other nodes report, not the local `ReplicaSlot::leader`. If this node's replica
-        // was removed from the shard, it no longer hears from any leader, so its information is stale.
+        // Use the leader that other nodes report, because the local `ReplicaSlot::leader` may be stale: a
+        // replica that was removed from the shard no longer hears from any leader.
         let leader = self.merged_view().shard(shard).leader?.node;
         if leader == self.0.config.node {
             return self.confirm_as_leader(shard).await;

@@ -13,8 +13,8 @@ use crate::membership::layout::ClusterLayout;
 use crate::replica::Replica;
 use crate::shard::request::LeaderTerm;
 
-/// Maximum reports in one update. This keeps an update below the peer frame limit even with the longest
-/// addresses.
+/// Maximum reports in one update. The limit keeps an update within one frame of the peer protocol, even if
+/// the reports contain the longest allowed node addresses.
 const REPORTS_PER_UPDATE_MAX: usize = 512;
 
 /// One replica's view of its Raft group.
@@ -52,7 +52,7 @@ impl RaftGroupReport {
 /// A position in a node's feed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct FeedCursor {
-    /// Random for each run of the node, because report numbers start over after a restart.
+    /// A random id that changes when the node restarts, because report numbers then start over.
     pub(crate) epoch: u64,
     pub(crate) number: u64,
 }
@@ -70,7 +70,7 @@ pub(crate) struct FeedUpdate {
     pub(crate) reports: Vec<RaftGroupReport>,
     /// The responder's layout, if it is newer than the caller's.
     pub(crate) layout: Option<ClusterLayout>,
-    /// Whether the responder's configuration lists the caller.
+    /// Whether the responder's configuration file lists the caller as a cluster node.
     pub(crate) is_caller_configured: bool,
 }
 

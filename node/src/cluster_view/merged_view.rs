@@ -33,7 +33,7 @@ pub(super) struct MergedView {
     balanced_leaders: Vec<NodeId>,
     /// Configured nodes that get no replica when the cluster is first bootstrapped.
     initial_nodes_without_replicas: BTreeSet<NodeId>,
-    /// Whether a peer that belongs to the cluster has listed this node in the peer's own configuration.
+    /// Whether this node appears in the configuration file of some peer that belongs to the cluster.
     pub(super) is_configured_by_member: bool,
 }
 
@@ -60,8 +60,8 @@ impl MergedView {
         &self.shards[usize::from(shard.0)]
     }
 
-    /// Returns the nodes that `layout` lists. If there is no layout, returns only the configured nodes that
-    /// have no replica, because the Raft memberships list all the others.
+    /// Returns the nodes that `layout` lists. Without a layout, returns only the configured nodes that have
+    /// no replica; callers can find the others in the Raft memberships.
     pub(super) fn nodes(&self) -> BTreeSet<NodeId> {
         match &self.layout {
             Some(layout) => layout.nodes.keys().copied().collect(),
@@ -69,7 +69,7 @@ impl MergedView {
         }
     }
 
-    /// Returns whether this node, `own_id`, belongs to the cluster even if it holds no replica.
+    /// Returns whether this node (`own_id`) would belong to the cluster even without holding a replica.
     pub(super) fn is_member_without_replica(&self, own_id: NodeId) -> bool {
         self.nodes().contains(&own_id) && (self.layout.is_some() || self.is_configured_by_member)
     }
@@ -114,9 +114,9 @@ impl MergedView {
 
     /// Merges the reports of the peer `from`, and returns the shards whose members changed.
     ///
-    /// A configured peer may hold the data of another cluster of the same name, whose terms and indexes mean
-    /// nothing here. If [`MergedView::lists_node`] is false for the peer, its reports are therefore accepted
-    /// only for shards whose membership is still unknown.
+    /// A peer may hold the data of another cluster of the same name, whose Raft terms and log indexes mean
+    /// nothing here. A peer is therefore fully trusted only if [`MergedView::lists_node`] is true for it.
+    /// Other peers' reports are accepted only for shards whose membership is still unknown.
     pub(super) fn merge_from_peer(&mut self, from: NodeId, reports: &[RaftGroupReport]) -> Vec<ShardId> {
         let mut changed = Vec::new();
         for only_unknown in [true, false] {
@@ -136,8 +136,8 @@ impl MergedView {
     /// Merges one report, and returns whether the shard's members changed.
     pub(super) fn merge(&mut self, report: &RaftGroupReport) -> bool {
         let shard_view = &mut self.shards[usize::from(report.shard.0)];
-        // A membership with a higher log index is not necessarily newer: a new leader may have truncated that
-        // entry.
+        // Compare leaders as well as log indexes. A membership with a higher log index may be outdated,
+        // because a new leader may have truncated its log entry.
         let is_newer = report.leader >= shard_view.leader
             && (report.is_leader || report.members.log_index > shard_view.members.log_index);
         shard_view.leader = shard_view.leader.max(report.leader);

@@ -2,9 +2,9 @@
 //! Also distributes the cluster layout: the list of nodes and any change to that list that is in progress.
 //!
 //! Each node reports the state of its own Raft groups ([`feed`]) and long-polls the reports of all other
-//! nodes ([`sync`]). A node without a replica therefore learns of a new leader one message later than the
-//! shard's members do. The merged result ([`merged_view`]) is only a routing hint: the node that receives a
-//! request checks that it is the leader.
+//! nodes ([`peer_polling`]). A node without a replica therefore learns of a new leader one message later than
+//! the shard's members do. The merged result ([`merged_view`]) is only a routing hint: the node that receives
+//! a request checks that it is the leader.
 
 mod calls;
 pub(crate) mod feed;
@@ -103,7 +103,8 @@ impl ClusterView {
     /// of the next term.
     pub(crate) fn may_be_removed(&self, shard: ShardId) -> bool {
         let own_id = self.0.config.node;
-        // The local membership may have a higher index and still be outdated, if a new leader truncated it.
+        // Also check the membership that the nodes report. The local membership can be outdated even if its
+        // log index is higher, because a new leader may have discarded that log entry.
         let reported = self.merged_view().shard(shard).members.clone();
         !self.members(shard).contains(own_id) || (reported.log_index.is_some() && !reported.contains(own_id))
     }
@@ -163,7 +164,8 @@ impl ClusterView {
     }
 
     /// Copies the shard's reported leader, members and state machine version to `slot`, which requests use
-    /// for routing. Does nothing while the local replica serves, because the replica then updates the slot.
+    /// for routing. Does nothing while the local replica is a voter, because the replica then updates the
+    /// slot.
     fn update_slot(&self, slot: &ReplicaSlot) {
         if slot.is_serving() {
             return;
@@ -211,7 +213,7 @@ impl ClusterView {
                 peers.set_address(*node, address);
             }
         }
-        // Connecting fails only during shutdown.
+        // The error is ignored, because this call fails only during shutdown.
         drop(peers.connect_all());
     }
 }

@@ -1,5 +1,6 @@
-//! The background task that keeps the [`ClusterView`] current. It reports the leader and members of each
-//! local Raft group, and long-polls the other nodes for their reports.
+//! The background task that keeps the [`ClusterView`], this node's record of each shard's leader and members,
+//! up to date. The task publishes a report on each local Raft group, and long-polls the other nodes for their
+//! reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,10 +21,11 @@ use super::feed::{FeedCursor, FeedRequest, FeedUpdate, RaftGroupReport};
 use crate::call;
 use crate::replica::Replica;
 
-/// Time after which a long poll returns without an update. The connection's pings detect a hung peer sooner.
+/// Time after which a long poll returns without an update. It can be long, because a hung peer is detected
+/// separately, by pings on the connection.
 const LONG_POLL_WAIT: Duration = Duration::from_secs(10);
 const POLL_TIMEOUT: Duration = Duration::from_secs(12);
-/// Pause between polls, so that one update covers the elections of many shards.
+/// Pause between polls. When many shards hold elections at once, the pause lets one update carry them all.
 const POLL_PAUSE: Duration = Duration::from_millis(5);
 const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
 /// Pause after an update from a node that is not known to belong to the cluster.
@@ -38,8 +40,8 @@ impl ClusterView {
     /// Keeps the view current until `stop` is cancelled. The node must have opened its replicas first.
     pub(crate) async fn run(self, stop: CancellationToken) {
         let work = async {
-            // Report the local groups first, because their memberships determine which peers' reports are
-            // trusted.
+            // A peer's reports are fully trusted only if the peer is a known member. Record the local Raft
+            // groups first, so that their members are known before any peer is polled.
             for replica in self.0.replicas.open_replicas() {
                 self.report_group(&replica).await;
             }
@@ -91,7 +93,7 @@ impl ClusterView {
     }
 
     /// Acts on `reports` after they were merged into the view: connects to new members, notifies watchers and
-    /// updates each shard's routing state. `changed` lists the shards whose members changed.
+    /// updates each shard's routing state. `changed_shards` lists the shards whose members changed.
     fn publish(&self, reports: &[RaftGroupReport], changed_shards: &[ShardId]) {
         if !changed_shards.is_empty() {
             let mut addresses = BTreeMap::new();
@@ -109,8 +111,9 @@ impl ClusterView {
         slots.for_each(|slot| self.update_slot(slot));
     }
 
-    /// Updates a shard's routing state (its slot) from the peers' reports when its local replica stops
-    /// serving. Never returns.
+    /// Refreshes each shard's routing state (its slot) whenever the local replicas change. A replica that
+    /// stops serving no longer maintains its slot, so the slot must then follow the peers' reports. Never
+    /// returns.
     async fn update_slots_on_replica_changes(&self) {
         let mut changes = self.0.replicas.watch();
         while changes.changed().await.is_ok() {
@@ -131,7 +134,7 @@ impl ClusterView {
                     pollers.push(self.poll_until_retired(node));
                 }
             }
-            // The pause bounds the work while many shards change.
+            // Sleep first, so that a burst of membership changes does not make this loop spin.
             let changed = async {
                 sleep(RECONNECT_PAUSE).await;
                 changes.changed().await.expect("the directory owns the sender");

@@ -1,6 +1,6 @@
-//! Saves what this node knows about the cluster's nodes and shards in a file. After a restart, the file lets
-//! a node with an outdated configuration find the cluster, and prevents the node from bootstrapping a shard's
-//! Raft group a second time.
+//! Keeps a file with this node's knowledge of the cluster's nodes and shards. After a restart, the file lets
+//! a node with an outdated configuration find the cluster. It also prevents the node from bootstrapping a
+//! shard's Raft group a second time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -101,7 +101,8 @@ impl ClusterView {
         if layout.is_none() && existing.iter().all(|&shard| self.members(shard).contains(own_id)) {
             return None;
         }
-        // Start from the stored addresses, because just after a restart the peers have not confirmed theirs.
+        // Start from the addresses that the file held at startup. Just after a restart, no peer has confirmed
+        // its address yet, and the new file would otherwise lose them.
         let mut addresses = self.0.stored_at_startup.addresses.clone();
         addresses
             .extend(self.nodes().into_iter().filter_map(|node| Some((node, self.0.peers.address(node)?))));

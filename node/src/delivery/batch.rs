@@ -14,7 +14,7 @@ const FIRST_READ_EVENTS_MAX: usize = 128;
 /// Maximum number of events in each later read.
 const READ_EVENTS_MAX: usize = 512;
 
-/// Consecutive events that follow the destination's cursor, its position in the shard's events.
+/// Consecutive events that come after the destination's cursor. The cursor marks how far delivery has got.
 #[derive(Debug, Default)]
 pub(super) struct PendingEvents {
     /// The number of events between the cursor and `events` that are no longer stored.
@@ -25,8 +25,8 @@ pub(super) struct PendingEvents {
     pub(super) wanted_count: usize,
 }
 
-/// Reads the events after sequence number `cursor` and up to `last`, until the destination has a full batch.
-/// The result has no events if the next event is not readable yet.
+/// Reads the events after sequence number `cursor` and up to `last_sequence`, until the destination has a
+/// full batch. The result has no events if the next event is not readable yet.
 pub(super) async fn read_next_batch(
     node: &Node,
     shard: ShardId,
@@ -39,8 +39,9 @@ pub(super) async fn read_next_batch(
     loop {
         let limit = match batch.events.len() {
             0 => wanted_max.min(FIRST_READ_EVENTS_MAX),
-            // Read at least as many events as have been read so far, within the size limits. This doubling
-            // skips unwanted events in few reads, and decodes at most twice as many events as needed.
+            // The destination may want only a few of the events. To skip the others in few reads, double the
+            // total with each read, within the size limits. At most twice as many events as needed are then
+            // decoded.
             count => {
                 let fitting_count = (BATCH_BYTES_MAX - bytes) / (bytes / count).max(1) + 1;
                 (wanted_max - batch.wanted_count).max(count).min(fitting_count).min(READ_EVENTS_MAX)

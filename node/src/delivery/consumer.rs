@@ -21,7 +21,7 @@ impl ConsumerKind {
         }
     }
 
-    /// Returns the name of the configuration section.
+    /// Returns the name of the configuration file section that declares consumers of this kind.
     pub(super) fn config_section(self) -> &'static str {
         if self == ConsumerKind::Webhook { "webhook" } else { "sink" }
     }

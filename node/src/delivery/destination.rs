@@ -16,10 +16,10 @@ pub struct ConsumerPosition {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EventBatch {
     pub shard: ShardId,
-    /// The destination's position before this batch. Any missed events lie between this position and
-    /// `events`.
+    /// The destination's position before this batch. The events that `missed_count` counts come next,
+    /// followed by `events`.
     pub start_position: ConsumerPosition,
-    /// The number of events directly before `events` that were dropped before they could be delivered.
+    /// The number of events directly before `events` that the shard deleted before they could be delivered.
     pub missed_count: u64,
     /// The events to deliver. There is always at least one.
     pub events: Vec<Event>,
@@ -47,15 +47,15 @@ pub trait EventDestination: Send + Sync + 'static {
     fn batch_events_max(&self) -> usize;
 
     /// Returns whether the destination needs `event`. Batches still contain the unwanted events, but a batch
-    /// with neither wanted nor missed events is skipped. A destination that stores its own cursor must want
-    /// every event.
+    /// with neither wanted nor missed events is not delivered. A destination that stores its own cursor must
+    /// want every event.
     fn wants(&self, _event: &Event) -> bool {
         true
     }
 
-    /// Returns the cursor after which to deliver. It is called when this node becomes the shard's leader,
-    /// after a replay, and after [`DeliveryError::CursorMoved`]. It may take long, and is retried if it
-    /// fails.
+    /// Returns the cursor after which delivery continues. This method is called when this node becomes the
+    /// shard's leader, after an operator starts a replay, and after [`DeliveryError::CursorMoved`]. It may
+    /// take long, and is retried if it fails.
     fn resume(
         &self,
         _shard: ShardId,
@@ -64,9 +64,9 @@ pub trait EventDestination: Send + Sync + 'static {
         async move { Ok(position.cursor) }
     }
 
-    /// Checks that a destination that stores its own cursor is still at `position`. It is called while the
-    /// shard has no new events, because data loss at the destination would otherwise go unnoticed until the
-    /// next batch.
+    /// If the destination stores its own cursor, checks that the cursor is still at `position`. This method
+    /// is called while the shard has no new events, because data loss at the destination would otherwise go
+    /// unnoticed until the next batch.
     fn verify_cursor(
         &self,
         _shard: ShardId,
@@ -78,9 +78,10 @@ pub trait EventDestination: Send + Sync + 'static {
     /// Delivers `batch` durably, or fails within a bounded time.
     fn deliver(&self, batch: &EventBatch) -> impl Future<Output = Result<(), DeliveryError>> + Send;
 
-    /// Tells the destination that the given number of events after the given position were dropped. It is
-    /// called only if no later event is available to deliver yet. Returns whether the cursor may advance past
-    /// the dropped events. If it may not, the next batch reports them in its `missed_count`.
+    /// Tells the destination that the `_missed_count` events after `_start_position` were deleted before
+    /// delivery. This method is called only if no later event is available to deliver yet. Returns whether
+    /// the cursor may advance past the deleted events. If it may not, the next batch reports them in its
+    /// `missed_count`.
     fn report_missed(
         &self,
         _shard: ShardId,

@@ -41,15 +41,16 @@ pub struct ShardDeliveryStats {
     pub lag: Duration,
 }
 
-/// The part of a shard's progress that peers can fetch.
+/// The part of a shard's delivery progress that other nodes can fetch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(super) struct ShardDeliveryReport {
     pub(super) failures: u32,
     pub(super) error: Option<String>,
     /// The number of missed events (dropped before they were delivered) that this node has counted.
     pub(super) missed_events: u64,
-    /// How far missed events have been counted, as `(replay_count, sequence number)`. The sequence number is
-    /// valid only for that [`ConsumerPosition::replay_count`], which grows when an operator moves the cursor.
+    /// The position up to which missed events have been counted, as `(replay_count, sequence number)`.
+    /// [`ConsumerPosition::replay_count`] grows when an operator moves the consumer's position in the events,
+    /// and the sequence number is then no longer valid.
     pub(super) missed_until: (u32, u64),
 }
 
@@ -77,7 +78,7 @@ impl ProgressState {
         &mut self.shards[usize::from(shard.0)]
     }
 
-    /// Clears the shard's failures. Returns their number if that ends an outage.
+    /// Clears the shard's failures. If no other shard is failing, returns the number of cleared failures.
     fn clear_failures(&mut self, shard: ShardId) -> Option<u32> {
         let report = &mut self.shard(shard).report;
         report.error.take()?;
@@ -160,8 +161,8 @@ impl DeliveryProgress {
         failures
     }
 
-    /// Records that `missed` events after the position `after` were dropped. Skips the events up to sequence
-    /// number `counted_until`, which this node or an earlier leader has already counted.
+    /// Records that the `missed` events that follow `after` were dropped. Skips the events up to sequence
+    /// number `counted_until`, because this node or an earlier leader has already counted them.
     pub(super) fn record_missed(
         &self,
         shard: ShardId,

@@ -15,10 +15,11 @@ use crate::shard::request::ShardOp;
 /// Interval between checks of whether a replica has applied the command that moves the cursor.
 const APPLY_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The first event of a replay. Only [`ReplayStart::Now`] skips events that were not delivered yet.
+/// Where a replay starts. Only [`ReplayStart::Now`] skips events that were not delivered yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplayStart {
-    /// The first event that the shard ever emitted, even if it is no longer retained.
+    /// Moves the cursor to 0. Events that were already deleted are counted as missed, and delivery continues
+    /// after them.
     Beginning,
     OldestRetained,
     /// The first retained event that occurred at or after this time.

@@ -108,7 +108,7 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
         }
     }
 
-    /// Delivers batches in order, and sends the new cursor to `delivered` after each. Returns if the
+    /// Delivers batches in order, and sends the new cursor to `delivered_cursor` after each. Returns if the
     /// destination's own copy of the cursor changes unexpectedly.
     async fn deliver_from(&self, start: ConsumerPosition, delivered_cursor: &watch::Sender<u64>) {
         let Some(mut cursor) = self.resume(start).await else { return };
@@ -132,8 +132,8 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
                 {
                     continue;
                 }
-                // Return to restart delivery. If the cursor check failed, `resume` then reports the cause and
-                // retries.
+                // The caller restarts delivery. If the cursor check failed, `resume` then reports the cause
+                // and retries.
                 Ok(false) | Err(_) => return,
             }
             match self.deliver_next_batch(ConsumerPosition { cursor, ..start }, retry_until).await {
@@ -222,7 +222,7 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
         }
     }
 
-    /// Commits the `delivered` cursor, at most once per [`DeliveryPolicy::acknowledge_interval`].
+    /// Commits the cursor to the shard's Raft log, at most once per [`DeliveryPolicy::acknowledge_interval`].
     async fn commit_cursor_periodically(&self, start: ConsumerPosition, mut delivered: watch::Receiver<u64>) {
         let mut acknowledged = start.cursor;
         while let Ok(sequence) =
@@ -238,7 +238,7 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
     }
 
     /// Publishes the time of the oldest undelivered event, even while the destination is slow or down.
-    /// Returns when an operator requests a replay. On an idle shard it only reads counters.
+    /// Returns when an operator requests a replay. While the shard is idle, each check only reads counters.
     async fn monitor_lag_until_replay(&self, replay_count: u32, delivered: &watch::Sender<u64>) {
         let (stats, mut checked_index, mut cursor_of_pending_time) = (&self.replica.stats, None, None);
         loop {

@@ -19,8 +19,8 @@ use crate::remote_reads::RemoteRead;
 use crate::shard::request::ShardOp;
 use crate::{Node, call};
 
-/// Timeout for a call to a peer. It is well below a client's timeout, so that a hung peer does not make the
-/// client's whole request for the delivery status fail.
+/// Timeout for a call to a peer. It is short, so that a client that requests the delivery status gets a
+/// response in time even if a peer hangs.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 
 const NO_REPLICA_ERROR: &str = "no replica reported the cursor; run `flashsale cluster status`";

@@ -1,6 +1,6 @@
 //! Keeps each shard's event consumers in sync with the configuration. This code runs on the shard's leader. A
 //! consumer, such as a webhook, has a name and a cursor in the replicated state. The cursor marks the last
-//! event that it acknowledged.
+//! event that the consumer acknowledged.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,9 +25,9 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// node. During that time, its undelivered events stay on disk, however old they are.
 const REMOVAL_GRACE: Duration = Duration::from_secs(3_600);
 
-/// Subscribes `configured` and unsubscribes other consumers on the shards that this node leads, until the
-/// future is dropped. Run it on the same thread as the node's shard tasks, so that a new leader subscribes
-/// the consumers before it handles the first client request.
+/// On each shard that this node leads, subscribes the `configured` consumers and unsubscribes all others.
+/// Runs until the future is dropped. Run it on the same thread as the node's shard tasks, so that a new
+/// leader subscribes the consumers before it handles the first client request.
 pub async fn sync_subscriptions(node: &Node, configured: &BTreeSet<ConsumerName>) {
     let sync = |replica: Arc<Replica>| async move {
         let mut sync = ConsumerSync::new(configured);
@@ -54,8 +54,8 @@ pub(super) async fn run_while_leader(replica: &Replica, task: impl Future<Output
     }
 }
 
-/// Syncs one shard's consumers with `configured`, and remembers since when each other consumer has been
-/// missing from the configuration.
+/// Syncs one shard's consumers with `configured`. For each consumer that is subscribed but not configured, it
+/// remembers when that was first noticed.
 struct ConsumerSync<'a> {
     configured: &'a BTreeSet<ConsumerName>,
     unconfigured_since: BTreeMap<ConsumerName, Instant>,
@@ -69,9 +69,9 @@ impl ConsumerSync<'_> {
     /// Syncs the shard's consumers periodically.
     async fn run(&mut self, node: &Node, replica: &Replica) {
         if *replica.stats.watch_event_sequence().borrow() == 0 {
-            // The shard is new, and clients may already be retrying requests to it. A consumer gets only the
-            // events after its subscription. So queue every subscription before yielding, without reading the
-            // state first.
+            // The shard is new, so subscribe at once, without first reading its consumers. A consumer gets
+            // only the events after its subscription. If this task yielded first, a waiting client request
+            // could create an event that the consumers would miss.
             let subscribe = |name: &ConsumerName| {
                 let command = ShardOp::Command(Command::Subscribe(name.clone()), None);
                 node.request(replica.shard, command, Instant::now() + COMMIT_TIMEOUT)

@@ -40,8 +40,8 @@ pub(crate) struct DiskSpaceMonitor {
 impl DiskSpaceMonitor {
     /// Publishes each shortage and transfers leadership away while it lasts, until `stop` is cancelled.
     ///
-    /// The node keeps leading if no caught-up peer has disk space. It also still takes part in elections,
-    /// because it may be the only node with all acknowledged entries.
+    /// The node keeps leading if no caught-up peer has disk space. The node also still takes part in
+    /// elections, because it may be the only one with all acknowledged entries.
     pub(crate) async fn run(mut self, replicas: Replicas, peers: PeerPool, stop: CancellationToken) {
         tokio::select! {
             () = self.monitor_raft_log(&replicas, &peers) => {}

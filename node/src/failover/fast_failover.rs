@@ -32,7 +32,8 @@ use crate::shard::state_machine::Raft;
 const MISSED_HEARTBEATS: u32 = 2;
 /// Delay before the first election. It gives the other followers time to end the old leader's lease.
 const FIRST_CANDIDATE_DELAY: Duration = Duration::from_millis(10);
-/// Delay between successive candidates. An earlier candidate may lose because its log is behind.
+/// Delay between the elections of successive candidates. Several candidates take turns, because a candidate
+/// loses if its log is behind.
 const CANDIDATE_STAGGER: Duration = Duration::from_millis(50);
 
 /// Monitors each shard's leader until `stop` is cancelled. Once `draining` is cancelled (at shutdown), this
@@ -109,8 +110,8 @@ fn remaining_grace_period(
     since_refusal: Duration,
     heartbeat: Duration,
 ) -> Option<Duration> {
-    // Wait at least one heartbeat interval after the refused connection. If this process was paused, messages
-    // from the leader may still be unread.
+    // Wait at least one heartbeat interval after the refused connection. If this process was paused, it needs
+    // that time to read any messages that the leader sent during the pause.
     let remaining = (MISSED_HEARTBEATS * heartbeat)
         .saturating_sub(since_contact)
         .max(heartbeat.saturating_sub(since_refusal));

@@ -141,8 +141,8 @@ pub(crate) fn group_status(raft: &Raft, ack_age_max: Duration) -> RaftGroupStatu
     let metrics = metrics.borrow_watched();
     let is_recently_acked =
         metrics.last_quorum_acked.as_ref().is_some_and(|acked| acked.elapsed() <= ack_age_max);
-    // openraft records a quorum acknowledgement only when a follower responds, and a sole voter has no
-    // followers.
+    // A sole voter needs no acknowledgement. It would never get one, because openraft records a quorum
+    // acknowledgement only when a follower responds.
     let is_sole_voter = metrics.membership_config.membership().voter_ids().eq([metrics.id]);
     let is_leader = metrics.state == ServerState::Leader && (is_recently_acked || is_sole_voter);
     RaftGroupStatus {

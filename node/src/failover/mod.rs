@@ -1,4 +1,4 @@
-//! Leader placement: elections after a failure, and planned leadership transfers.
+//! Changes which node leads a shard, by an election after a failure or by a planned leadership transfer.
 
 pub(crate) mod disk_space;
 pub(crate) mod fast_failover;

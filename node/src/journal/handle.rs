@@ -22,11 +22,11 @@ const SEGMENT_BYTES_MIN: u64 = 64 << 10;
 /// A shard's share of the journal size limit is divided into at least this many segment files, so that
 /// deleting one segment removes only a small part of the events.
 const SEGMENTS_PER_SHARD_MIN: u64 = 8;
-/// Size of the write queue that starts a flush. The size is small, because an fsync of the Raft log may have
-/// to wait for the flush.
+/// Size of the write queue at which a flush starts. It is kept small so that flushes are short, because a
+/// flush can delay an fsync of the Raft log.
 pub(super) const FLUSH_THRESHOLD_BYTES: usize = 1 << 20;
-/// Minimum time after which a queue smaller than [`FLUSH_THRESHOLD_BYTES`] is flushed. The actual delay grows with the
-/// number of shards, to limit the node's fsync rate.
+/// Minimum time after which a queue smaller than [`FLUSH_THRESHOLD_BYTES`] is flushed. The actual delay grows
+/// with the number of shards, to limit the node's fsync rate.
 const FLUSH_DELAY_MIN: Duration = Duration::from_secs(1);
 const FLUSH_DELAY_PER_SHARD: Duration = Duration::from_millis(20);
 /// Size of the write queue above which the replica stops applying Raft log entries.
@@ -59,8 +59,8 @@ impl Journal {
         Journal { store: Arc::new(store), flush_delay, closed: CancellationToken::new() }
     }
 
-    /// Moves the new events of `engine` to the write queue. Call this after every change to `engine`. Does
-    /// not block.
+    /// Moves the new events of `engine` (the shard's state machine) to the write queue. Call this after every
+    /// change to `engine`. Does not block.
     pub(crate) fn record(&self, engine: &mut engine::Shard) {
         let (blocks, watermarks) = (engine.take_event_blocks(), EventWatermarks::from_shard(engine));
         let mut index = self.store.index();

@@ -78,7 +78,8 @@ impl JournalIndex {
         self.stored_events.first_overlap(within).map(|held| *held.start())
     }
 
-    /// Returns the sequence number up to which every event after `cursor` is either stored or dropped.
+    /// Returns the sequence number up to which every event after `cursor` is either stored or was dropped by
+    /// the retention policy.
     pub(super) fn stored_through(&self, cursor: u64) -> u64 {
         let next = cursor.max(self.retention_floor).saturating_add(1);
         self.stored_events.gaps(next..=u64::MAX).next().map_or(u64::MAX, |gap| gap.start() - 1)

@@ -1,8 +1,8 @@
 //! The event journal, which stores each replica's events on disk. See `docs/adr/0021-events.md`.
 //!
-//! A replica queues the events that result from applying log entries, and a task syncs them to segment files.
-//! Unsynced events can be reproduced only by replaying the Raft log, so a snapshot waits for the journal to
-//! sync before the log is purged. A replica that skipped or lost events fetches them from its peers.
+//! Applying Raft log entries produces events. A replica queues these events, and a task syncs them to segment
+//! files. Until then, only the Raft log can reproduce them. A snapshot lets that log be purged, so it first
+//! waits for the journal to sync. A replica that skipped or lost events fetches them from its peers.
 
 mod handle;
 mod index;
@@ -59,8 +59,8 @@ impl Default for JournalRetention {
     }
 }
 
-/// Name of a built-in consumer that never acknowledges events. A shard writes events to its journal only if
-/// it has a consumer, so this one is subscribed to keep events available for `GET /v1/events`.
+/// Name of the built-in event consumer for `GET /v1/events`. A shard writes events to its journal only while
+/// it has a consumer, so this one exists to keep the journal written. It never acknowledges events.
 pub const EVENT_FEED_CONSUMER: &str = "readers";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, thiserror::Error)]
@@ -88,7 +88,7 @@ pub struct JournalStats {
 }
 
 /// Writes the journal of `shard` into a new data directory, from `blocks` in ascending order. Events up to
-/// the sequence number `retention_floor` are treated as no longer retained. Blocks the thread.
+/// the sequence number `retention_floor` are treated as no longer retained. Does blocking I/O.
 ///
 /// # Errors
 /// Fails if `blocks` yields an error or a malformed block, and on I/O errors.
@@ -115,7 +115,7 @@ pub fn restore(
     store.flush()
 }
 
-/// Durably removes the files of a journal that is not open. Blocks the thread.
+/// Durably removes the files of a journal that is not open. Does blocking I/O.
 pub(crate) fn remove(disk: &dyn Disk, data_dir: &Path, shard: ShardId) -> io::Result<()> {
     let dir = store::journal_dir(data_dir, shard);
     let names = match disk.list(&dir) {

@@ -13,8 +13,8 @@ use crate::remote_reads::{REMOTE_READ_TIMEOUT, RemoteRead};
 use crate::replica::Replica;
 use crate::shard::clock::ClockReading;
 
-/// No more events are added to a response once its encoded size reaches this. It is half of the maximum size
-/// of a message between nodes.
+/// A response takes no more events once its encoded size reaches this limit. The limit is half of the maximum
+/// size of a message between nodes.
 const PAGE_BYTES_MAX: usize = 4 << 20;
 
 /// The events in one response to another node.
@@ -122,9 +122,9 @@ impl Node {
         Ok(index.skip_missed(retention::expired_through(&index, self.config.journal_retention.max_age, now)))
     }
 
-    /// Like [`Node::oldest_event_cursor`], but other nodes can also read from the returned cursor. Each node
-    /// deletes whole segment files, and the file boundaries differ between nodes. So this also skips the
-    /// events that another node may have deleted.
+    /// Like [`Node::oldest_event_cursor`], but also skips the events that another node may have deleted, so
+    /// that other nodes can read from the cursor too. Nodes keep different events because they delete whole
+    /// segment files, and the file boundaries differ between nodes.
     pub async fn oldest_shared_event_cursor(&self, shard: ShardId) -> Result<u64, JournalReadError> {
         let Some(replica) = self.replicas.get_serving(shard) else {
             return self.read_remote_journal(shard, RemoteRead::OldestEventCursor).await;

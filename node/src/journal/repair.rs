@@ -18,10 +18,11 @@ use crate::call;
 use crate::replica::Replica;
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
-/// Timeout for asking a peer which events it lacks. This query is part of a node replacement step, so
-/// the timeout is well below that of the step.
+/// Timeout for asking a peer which events it lacks. The query runs within one step of a membership change, so
+/// it must time out well before that step does.
 const GAPS_TIMEOUT: Duration = Duration::from_secs(1);
-/// Timeout for asking peers which old events they have deleted. It is short, because a client is waiting.
+/// Timeout for asking peers which old events they have deleted. It is short, because an API client's request
+/// waits for the answer.
 const RETENTION_FLOOR_TIMEOUT: Duration = Duration::from_millis(250);
 /// Maximum number of gaps (ranges of missing events) in a response.
 const GAPS_MAX: usize = 4_096;
@@ -69,7 +70,8 @@ pub(crate) async fn handle_call(replica: &Replica, body: &[u8]) -> Result<Bytes,
         }
         JournalRequest::Gaps => {
             let gaps: Vec<SequenceRange> = store.index().gaps(0).take(GAPS_MAX).collect();
-            // The caller may hold events that this replica marked as lost, so wake the repair task.
+            // Wake the repair task, because the calling peer may have events that this replica marked as
+            // lost.
             store.repair_needed.notify_one();
             journal.sync().await.map_err(Refusal::failed)?;
             Ok(codec::encode(&gaps).into())
@@ -95,13 +97,15 @@ pub(crate) async fn has_all_events_of_peer(replica: &Replica, peers: &PeerPool, 
     let mut cursor = 0;
     while let Some(gap) = next_gap(replica, cursor) {
         if let Ok(_) | Err(FetchFailure::Failed) = fetch_from(replica, peers, node, &gap).await {
-            // The gap may have been marked as lost while `node` was down, so wake the repair task.
+            // Wake the repair task. It may have marked these events as lost while `node` was down, and it
+            // rarely retries lost events on its own.
             replica.journal.store.repair_needed.notify_one();
             return false;
         }
         cursor = *gap.end();
     }
-    // Fetched events leave the gaps before they are written, so wait until they are on disk.
+    // Wait for the disk, because a fetched event stops counting as missing as soon as it is queued for
+    // writing.
     replica.journal.sync().await.is_ok()
 }
 
@@ -154,7 +158,8 @@ pub(super) enum FetchFailure {
     Failed,
 }
 
-/// Returns the sequence number up to which the requested events are lost, given all other members' responses.
+/// Returns the sequence number up to which the requested events are lost. `failures` has one entry for each
+/// other Raft member.
 pub(super) fn last_lost_sequence(failures: &[FetchFailure]) -> u64 {
     let (mut applied_by_all, mut dropped_by_any) = (u64::MAX, 0);
     for failure in failures {

@@ -1,5 +1,5 @@
 //! Deletes the oldest segment files of a node's event journals, based on age, total size and free disk space.
-//! An event counts as acknowledged once every webhook and other event destination has confirmed it.
+//! Each shard has one journal, which stores its events on disk.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -23,8 +23,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const IDLE_SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(15);
 /// Minimum interval between warnings that events were dropped early.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
-/// When the free disk space is less than the size of this many Raft log segments, acknowledged events are
-/// dropped before they expire.
+/// When the free disk space is less than the size of this many Raft log segments, events are dropped before
+/// they expire. This affects only events that every consumer (such as a webhook) has acknowledged.
 const FREE_LOG_SEGMENTS_MIN: u64 = 4;
 /// Number of newest segments per shard that are kept even if the disk is nearly full, so that a polling
 /// client misses no events as long as it keeps up.
@@ -71,8 +71,8 @@ pub(super) fn plan_retention(
     for (position, journal) in journals.iter().enumerate() {
         let index = journal.store.index();
         let expired_through = expired_through(&index, retention.max_age, now);
-        // A journal must drop its segments in sequence order. Cap each segment's time at the times of the
-        // later segments, so that sorting by time keeps that order.
+        // A journal must drop its segments in sequence order, but the candidates are sorted by time. To make
+        // the two orders agree, never give a segment a later time than any segment that follows it.
         let mut newest_at = UnixMillis::NEVER;
         for (rank, segment) in index.segments().rev().enumerate() {
             newest_at = newest_at.min(segment.newest_at);

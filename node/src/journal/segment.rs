@@ -1,5 +1,5 @@
-//! The format and names of the event journal's segment files. A segment holds consecutive events of one
-//! shard.
+//! The format and names of the files (segments) in which a node keeps each shard's events on disk. A segment
+//! holds consecutive events of one shard.
 //!
 //! A file starts with [`FILE_HEADER`], followed by frames. Each frame consists of the following little-endian
 //! header and then a body, which is the bytes of an [`EventBlock`]:
@@ -31,7 +31,7 @@ const FRAME_HEADER_BYTES: usize = 32;
 /// whole frame.
 const FRAME_BYTES: usize = 64 << 10;
 
-/// Describes the synced part of a segment file. `first` and `last` are event sequence numbers.
+/// Describes the part of a segment file that has been synced to disk.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Segment {
     pub(super) first: u64,
@@ -43,7 +43,7 @@ pub(super) struct Segment {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SegmentStatus {
-    /// Events can be appended. The value is the time of the segment's first block.
+    /// Events can be appended. The value is the timestamp of the segment's first block of events.
     Open(UnixMillis),
     /// A write or sync failed, so the file must not be written again. It still has the name of an open
     /// segment.

@@ -29,7 +29,8 @@ const FLOOR_SUFFIX: &str = ".floor";
 /// Maximum time span of a segment's events. Retention drops whole segments, so an event can outlive its
 /// maximum age by this much.
 const SEGMENT_SPAN_MAX: DurationMillis = DurationMillis::from_secs(3_600);
-/// Maximum number of segments whose frame index is cached. This allows one segment for each event consumer.
+/// Maximum number of segments whose frame index is cached. Each event consumer reads one segment at a time,
+/// so one per consumer is enough.
 const CACHED_FRAME_INDEXES_MAX: usize = engine::limits::CONSUMERS_MAX;
 
 pub(super) struct JournalStore {
@@ -168,7 +169,7 @@ impl JournalStore {
     }
 
     fn mark_damaged(&self, files: &mut FileState, path: &Path) -> io::Result<()> {
-        // An earlier damaged file with the same name may still be the only copy of some events.
+        // Choose an unused name, because an earlier damaged file may still be the only copy of some events.
         let mut target = path.as_os_str().to_owned();
         target.push(DAMAGED_SUFFIX);
         while self.disk.open(Path::new(&target)).is_ok() {
@@ -302,7 +303,7 @@ impl JournalStore {
         }
     }
 
-    /// Seals the segments that failed, or whose next event is in another segment.
+    /// Seals each segment that had a write failure, or that is already followed by another segment.
     fn seal_finished(&self) -> io::Result<()> {
         let index = self.index();
         let is_finished = |segment: &&Segment| match segment.status {
@@ -329,7 +330,8 @@ impl JournalStore {
         let mut files = self.lock_files()?;
         let dropped = self.index().drop_through(sequence);
         let Some(newest) = dropped.last() else { return Ok(()) };
-        // Remove the segments even if the floor cannot be saved, because the disk may be full.
+        // Remove the segments even if saving the floor fails. The cause may be a full disk, and removing them
+        // frees space.
         let mut result = self.save_floor(&mut files, newest.last);
         for segment in &dropped {
             result = result.and(segment::none_if_damaged(self.disk.remove(&self.path_of(segment))).map(drop));
@@ -444,8 +446,8 @@ impl JournalStore {
         Ok(())
     }
 
-    /// Rereads the first segment after the sequence number `cursor` from the disk, to detect damage. Returns
-    /// the segment's last sequence number, or `None` if there is no such segment.
+    /// Detects damage by rereading one segment from the disk: the first that starts after the sequence number
+    /// `cursor`. Returns the segment's last sequence number, or `None` if there is no such segment.
     pub(super) fn scrub_after(&self, cursor: u64) -> Option<u64> {
         let segment = *self.index().segments().find(|segment| segment.first > cursor)?;
         // The reads below report any problem with the file.

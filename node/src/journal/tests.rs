@@ -160,7 +160,8 @@ fn gap_is_unavailable_until_it_is_filled_or_lost() {
     assert_eq!(store.index().stats().missing_events, 20);
     store.index().lost_events.insert(11..=15);
     assert_eq!(store.read(&(11..=40), 1), Err(JournalReadError::Missed { resume_after: 15 }));
-    // Events up to 20 now count as missed, because the shard had no event consumer to store them for.
+    // Simulate a shard that had no event consumer until event 20, and so stored no events until then. Readers
+    // must then skip those events.
     store.index().watermarks.journal_start_cursor = 20;
     assert_eq!(store.read(&(11..=40), 1), Err(JournalReadError::Missed { resume_after: 20 }));
     enqueue_applied(&store, 11..=30);
@@ -352,7 +353,8 @@ fn segment_spans_at_most_an_hour() {
 
 #[test]
 fn retention_drops_acknowledged_segments_first() {
-    // Both journals have five segments of 30 events. Consumers have acknowledged events only in the second.
+    // Both journals have five segments of 30 events. Only the second journal has events that consumers have
+    // acknowledged.
     let journals = [0, 130].map(|acknowledged| {
         let store = open_store(&SimDisk::new());
         for first in (101..=250).step_by(30) {

@@ -83,8 +83,8 @@ impl LaneClient {
         self.submit(&source.product, lane, command, deadline).await
     }
 
-    /// Performs all steps of a transfer of units between lanes. If it stops halfway, a later read of the
-    /// lanes finds the unfinished transfer.
+    /// Performs all steps of a transfer of units between lanes. If this fails halfway, the lanes still record
+    /// the transfer, so [`Self::finish_transfer`] can complete it later.
     pub(super) async fn run_transfer(&self, transfer: &LaneTransfer) -> Result<(), SubmitError> {
         self.submit_with_timeout(&transfer.product, transfer.from, Command::SendUnits(transfer.clone()))
             .await?;

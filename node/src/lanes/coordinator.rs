@@ -23,8 +23,8 @@ use super::{LaneStats, PendingUnitsRequest};
 const ROUND_INTERVAL: Duration = Duration::from_millis(5);
 /// Maximum pause before unfinished work is tried again, if no request arrives.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
-/// An operator can remove stock only from lane 0, so units are gathered there first. They stay for this long
-/// if the removal does not follow.
+/// An operator can remove stock only from lane 0, so units are gathered there first. This is how long lane 0
+/// keeps them while it waits for the removal.
 const GATHERED_UNITS_TTL: Duration = Duration::from_secs(1);
 /// Maximum jobs in a coordinator's queue, and maximum requests in a round. A product has up to 64 lanes, and
 /// each lane sends one request at a time.
@@ -32,8 +32,8 @@ pub(super) const QUEUED_JOBS_MAX: usize = 256;
 
 pub(super) enum CoordinatorJob {
     Request(PendingUnitsRequest),
-    /// Runs a round, because a lane may not exist yet, have outdated sale terms (such as the price), or be
-    /// low on units.
+    /// Runs a round to create missing lanes, update outdated sale terms (such as the price), and refill lanes
+    /// that are low on units.
     CheckLanes,
     /// Like `CheckLanes`, but also sends the other lanes' held and sold counts to lane 0, which reports the
     /// product's totals.
@@ -114,7 +114,7 @@ impl LaneCoordinator {
             next_round_at = Instant::now() + ROUND_INTERVAL;
             let is_finished = self.run_round().await;
             // Proving that the product is sold out takes two rounds, and fails if a lane gains units between
-            // them. The second round therefore starts at once.
+            // them. To make that unlikely, start the second round at once.
             should_skip_interval = !should_skip_interval && !self.requests.is_empty();
             backoff = (!is_finished)
                 .then(|| backoff.map_or(ROUND_INTERVAL, |backoff: Duration| BACKOFF_MAX.min(backoff * 2)));
@@ -215,8 +215,8 @@ impl LaneCoordinator {
         outcome_counter.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Answers the requests whose lane has enough units, counting the `completed` transfers. Another read
-    /// would not show those units, because buyers waiting in the lane take them as soon as they arrive.
+    /// Answers the requests whose lane has enough units, counting the `completed` transfers. Reading the lane
+    /// again would not show the transferred units, because waiting buyers reserve them at once.
     fn answer_satisfied_requests(&mut self, views: &[Option<LaneView>], completed: &[LaneTransfer]) {
         let is_satisfied = |pending: &mut PendingUnitsRequest| {
             let LaneDemand { lane, first_request_units, .. } = pending.request.demand;
@@ -241,9 +241,9 @@ impl LaneCoordinator {
     /// changed.
     fn usage_to_report(&mut self, views: &[Option<LaneView>]) -> Option<Vec<LaneUsage>> {
         let usage: Vec<LaneUsage> = views.iter().skip(1).flatten().map(LaneUsage::from).collect();
-        // The comparison includes each lane's stock version. Equal counts are not enough: an HTTP gateway may
-        // have reported different counts to lane 0 in the meantime, and the counts may since have changed
-        // back.
+        // Skip the report only if each lane's stock version is unchanged too. HTTP gateways also report
+        // counts to lane 0. If the counts changed and then changed back, lane 0 may have the values from in
+        // between.
         self.should_report_usage &= usage != self.reported_usage;
         self.should_report_usage.then_some(usage)
     }

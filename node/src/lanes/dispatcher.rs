@@ -29,8 +29,8 @@ use crate::{Node, call};
 
 /// Interval between scans of the product cache. A scan does not wake the coordinator of an unchanged product.
 const SCAN_INTERVAL: Duration = Duration::from_millis(100);
-/// Minimum time between the [`CoordinatorJob::ReportUsage`] jobs of one product. Such a job checks the lanes and
-/// reports their stock counts to lane 0. If a lane needs work sooner, a check runs without a report.
+/// Minimum time between the [`CoordinatorJob::ReportUsage`] jobs of one product. Such a job checks the lanes
+/// and reports their stock counts to lane 0. A lane that needs attention before then triggers only the check.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum coordinators that one scan starts, so that a new leader does not read all its products at once.
 const STARTS_PER_SCAN_MAX: usize = 64;
@@ -128,8 +128,8 @@ impl LaneDispatcher {
             if handle.reported_version == version {
                 continue;
             }
-            // After every change, the coordinator reads all lanes. That also lets it finish any transfer of
-            // units that an earlier leader started.
+            // Send a job after any change, not only if a lane needs attention. The job reads all lanes, so it
+            // also finds and finishes any stock transfer that an earlier leader started.
             if now >= handle.next_report_at && handle.jobs.try_send(CoordinatorJob::ReportUsage).is_ok() {
                 (handle.reported_version, handle.next_report_at) = (version, now + REPORT_INTERVAL);
             } else if needs_lane_check(&lanes) {
@@ -148,7 +148,7 @@ impl LaneDispatcher {
             }
             return;
         }
-        // This node leads the product's shard, so its cache has the product if it exists.
+        // This node leads lane 0's shard, so the cached lane count is known for any product that exists.
         let lane_count = self.product_cache.lane_count(&product);
         if pending.request.demand.lane >= lane_count {
             return;

@@ -25,7 +25,8 @@ use self::client::LaneClient;
 pub(crate) use self::dispatcher::LaneDispatcher;
 use crate::Node;
 
-/// Maximum requests that wait for the dispatcher. Each lane sends one request at a time.
+/// Maximum requests that wait for [`LaneDispatcher`] to pass them to a coordinator. A lane sends one request
+/// at a time, so this limit is enough for as many lanes.
 const QUEUED_REQUESTS_MAX: usize = 16_384;
 /// Time after which a request is sent again, with the lane's current demand.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -56,8 +57,8 @@ pub(crate) struct PendingUnitsRequest {
 #[derive(Clone)]
 pub(crate) struct LanesHandle {
     requests: mpsc::Sender<PendingUnitsRequest>,
-    /// Lets a backup pause the commands that coordinate lanes. Each such command holds the read lock. A
-    /// backup holds the write lock, so that its snapshots of different shards are likely to agree.
+    /// Lets a backup pause the commands that coordinate lanes, so that its snapshots of different shards are
+    /// likely to agree. Each such command holds the read lock, and a backup holds the write lock.
     pub(crate) backup_pause_lock: Arc<RwLock<()>>,
     stats: Arc<LaneStats>,
 }
@@ -74,7 +75,7 @@ pub struct LaneStats {
     pub sold_out_checks: AtomicU64,
     /// Checks that found that the product may have enough units for each waiting request.
     pub in_stock_checks: AtomicU64,
-    /// Checks that yielded no upper bound on the stock, because a lane had gained units or could not be read.
+    /// Checks that proved nothing, because a lane gained units during the check or could not be read.
     pub inconclusive_checks: AtomicU64,
 }
 
@@ -134,8 +135,8 @@ impl Node {
     /// next stock adjustment. If the whole product has fewer than `units`, succeeds without moving any.
     ///
     /// # Errors
-    /// Fails if `deadline` passes before the units are gathered or the product is proved to have too few. The
-    /// product's total stock never changes.
+    /// Fails if `deadline` passes before the units are gathered or the product is proved to have too few. A
+    /// failure leaves the product's total stock unchanged.
     pub async fn gather_units(
         &self,
         product: &ProductId,

@@ -1,10 +1,10 @@
 //! Initializes the Raft groups of a new cluster, one per shard. The node that is meant to lead a group (its
 //! preferred leader) bootstraps it. After a delay, any of the group's initial voters may do so.
 //!
-//! A node without data does not imply a new cluster: it may be about to join a running one, or its disk may
-//! not be mounted. A group is therefore bootstrapped only after every node that is configured to store
-//! replicas reports that it neither has the group nor knows of it. A quorum is not enough: two empty nodes
-//! would form a quorum while the third node, which has all the data, restarts.
+//! A group is bootstrapped only after every storage node reports that it neither has the group nor knows of
+//! it. An empty disk does not imply a new cluster: the node may be about to join a running one, or its disk
+//! may not be mounted. Reports from a quorum are not enough either: two empty nodes would form a quorum while
+//! the third node, which has all the data, restarts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -64,8 +64,8 @@ pub(crate) async fn run(
     stop.run_until_cancelled(bootstrap).await;
 }
 
-/// Runs until every group that has this node as an initial voter exists. Returns `true` if it ends because
-/// peers reported all the remaining groups, and `false` if no group was left to ask the peers about.
+/// Runs until every group that has this node as an initial voter exists. Returns `true` if the last round
+/// found all remaining groups on peers, which shows that the cluster already exists.
 async fn bootstrap_groups(
     config: &Config,
     replicas: &Replicas,

@@ -1,8 +1,8 @@
 //! Replaces one member of a shard's Raft group, one step at a time, on the shard's leader.
 //!
 //! The new node is added as a learner and catches up with the log. It copies the shard's event files and
-//! archived orders, and then replaces the old voter through joint consensus. Each step depends only on the
-//! logged membership and the request, so any leader can resume at any time.
+//! archived orders, and then replaces the old voter through joint consensus. Any leader can resume the
+//! replacement, because each step depends only on the request and the membership in the Raft log.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,8 +39,8 @@ pub(crate) struct MembershipChangeRequest {
     /// Nodes that report a connection to the new node. The new node stays a learner until these nodes include
     /// a quorum of the remaining voters.
     pub(crate) connected_to_new: BTreeSet<NodeId>,
-    /// The state that the new node already has, if it was queried. The new node is not added until this is
-    /// known.
+    /// The state that the new node already has, or `None` if it was not queried. The new node is not added
+    /// while this is `None`.
     pub(crate) new_node_state: Option<NewNodeState>,
 }
 
@@ -51,7 +51,7 @@ pub enum ReplicaChangeStage {
     Done,
     /// The new node is being added as a learner.
     Adding,
-    /// The new node lags by this many entries; `None` until it has acknowledged an entry.
+    /// The new node lags by this many log entries. The count is `None` until it has acknowledged an entry.
     CatchingUp(Option<u64>),
     /// The old node is the leader and is transferring leadership.
     TransferringLeadership,
@@ -181,8 +181,8 @@ fn next_step(
     }
     let mut target_voters = voters;
     target_voters.remove(&old);
-    // Require only a quorum of the remaining voters: a shard with five or seven voters may have lost several
-    // of them.
+    // Wait until a quorum of the remaining voters is connected to both the new node and the leader. Do not
+    // require all of them, because a shard with five or seven voters may have lost several.
     if !members.is_quorum(&(&(&target_voters & connected_to_new) & connected)) {
         if let Some(missing) = target_voters.difference(connected_to_new).next() {
             return wait(format!("node {missing} cannot reach node {new} yet"));

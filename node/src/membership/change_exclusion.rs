@@ -1,13 +1,13 @@
 //! Keeps a node replacement and a cluster change (add, remove or rebalance) from starting at the same time.
 //!
-//! The two are recorded in different places. A cluster change is stored with the layout (the cluster's list
-//! of nodes) in a compare-and-set register on shard 0. A replacement is stored in each node's replacement
-//! history. Before it starts, a cluster change reads the register first and the histories afterwards.
+//! A cluster change is stored with the layout (the cluster's list of nodes), in a value on shard 0 that is
+//! written by compare-and-set. A replacement is stored elsewhere, in each node's replacement history. Before
+//! a cluster change starts, it reads the layout first and the histories afterwards.
 //!
-//! A replacement therefore writes a claim to the register, records its old and new node ids in the histories,
-//! and then releases the claim. Both register writes require that no cluster change is in progress. A change
-//! that reads the register before the release either finds the claim or fails its own compare-and-set. A
-//! change that reads the register after the release finds the ids in the histories.
+//! A replacement therefore stores a lock with the layout, records its old and new node ids in the histories,
+//! and then releases the lock. Taking and releasing the lock both require that no cluster change is in
+//! progress. A change that reads the layout before the release either finds the lock or fails its own
+//! compare-and-set. A change that reads the layout after the release finds the ids in the histories.
 
 use bincode::{Decode, Encode};
 use engine::ShardId;
@@ -20,8 +20,8 @@ use crate::membership::replace::ReplaceError;
 use crate::membership::requests::ChangeError;
 use crate::shard::clock::ClockReading;
 
-/// Time after which a claim counts as abandoned. A wrong clock can end a claim early and let a change start.
-/// Releasing the claim then fails, so the replacement is refused before any membership has changed.
+/// Time after which a lock counts as abandoned. A wrong clock can make a lock expire early and let a change
+/// start. Releasing the lock then fails, so the replacement is refused before any membership has changed.
 const CLAIM_TTL_MS: u64 = 10_000;
 
 /// Marks that a replacement is recording its old and new node ids. Cluster changes are refused meanwhile.
@@ -29,7 +29,7 @@ const CLAIM_TTL_MS: u64 = 10_000;
 pub(crate) struct ReplacementClaim {
     pub(crate) old: NodeId,
     pub(crate) new: NodeId,
-    /// The time of the claim, by the claiming node's wall clock.
+    /// When the lock was taken, by the wall clock of the node that took it.
     pub(crate) claimed_at_ms: u64,
 }
 
@@ -38,7 +38,7 @@ impl ReplacementClaim {
         ReplacementClaim { old, new, claimed_at_ms: ClockReading::now().wall_ms }
     }
 
-    /// Returns the reason to refuse a cluster change, or `None` if the claim is abandoned.
+    /// Returns the reason to refuse a cluster change, or `None` if the lock is abandoned.
     pub(super) fn conflict_reason(self) -> Option<String> {
         let ReplacementClaim { old, new, claimed_at_ms } = self;
         (ClockReading::now().wall_ms.abs_diff(claimed_at_ms) < CLAIM_TTL_MS).then(|| {
@@ -48,16 +48,16 @@ impl ReplacementClaim {
 }
 
 impl MembershipCoordinator {
-    /// Returns whether a cluster change could be recorded now. If not, for example because shard 0 has no
-    /// quorum, a replacement needs no claim and can still repair the other shards.
+    /// Returns whether a cluster change could be recorded now. If none could, for example because shard 0 has
+    /// no quorum, a replacement needs no lock. It can then still replace the node in the other shards.
     pub(super) fn can_record_change(&self) -> bool {
         let reachable = self.peers.connected_nodes().into_iter().chain([self.config.node]).collect();
         !self.runs_initial_state_machine() && self.cluster_view.members(ShardId(0)).is_quorum(&reachable)
     }
 
-    /// Writes `claim` to the register, or releases the claim if `claim` is `None`. `validated_layout` is the
-    /// layout against which the replacement was checked. Returns the reason to wait if the write is not known
-    /// to have succeeded.
+    /// Stores the given lock with the layout, or releases the lock if given `None`. `validated_layout` is the
+    /// layout against which the replacement was checked. Returns `None` on success, and a reason to retry
+    /// later if the write is not known to have succeeded.
     pub(crate) async fn set_claim(
         &self,
         claim: Option<ReplacementClaim>,

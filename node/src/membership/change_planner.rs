@@ -79,8 +79,8 @@ pub(crate) fn plan_change(
                 layout.preferred_leaders[shard] = responding;
             }
         }
-        // A request that supersedes an unfinished change is never refused because of unreachable nodes, since
-        // the old change's moves must be cleaned up in any case. The request waits for those nodes instead.
+        // Skip the check if the request supersedes an unfinished change. That change's moves must be cleaned
+        // up in any case, so the new change waits for unreachable nodes instead of being refused.
         if !planned.is_complete(members) && !is_superseding {
             check_availability(current, shard, planned, request, cluster_report)?;
         }
@@ -292,9 +292,9 @@ fn check_availability(
     let lost = current.nodes.keys().copied().filter(|&node| !cluster_report.is_reachable(node));
     let can_remove_all_lost =
         current.storage_nodes(&lost.chain(removed).collect()).len() >= usize::from(current.replica_count);
-    // An unreachable node may be removed even if a target voter is unreachable too. Otherwise, neither of two
-    // failed nodes could be removed. The move then waits until the other node is removed, so enough nodes
-    // must remain after all of these removals.
+    // Allow the removal of an unreachable node even if a target voter is unreachable too. Otherwise, neither
+    // of two failed nodes could be removed. The move then waits until that voter is removed as well. So allow
+    // this only if enough nodes would remain without all the unreachable ones.
     let may_wait = can_remove_all_lost && removed.is_some_and(|node| !cluster_report.is_reachable(node));
     match find_unresponsive(&planned.to).filter(|_| !may_wait) {
         Some((node, reason)) => {

@@ -30,9 +30,9 @@ pub(super) enum ChangeStep {
 }
 
 impl ChangeStep {
-    /// Returns whether this step changes the voters or the leader, so that the incoming nodes must first have
-    /// the journal (event files) and the archive (order files). A leadership transfer counts, because the
-    /// outgoing leader may have files that its successor lacks.
+    /// Returns whether the incoming nodes must copy the shard's event and order files before this step. They
+    /// must before a change of voters, and before a leadership transfer, because the leader may have files
+    /// that its successor lacks. Returns `false` once joint consensus has begun.
     pub(super) fn needs_files_copied(&self, members: &Members) -> bool {
         let changes_voters = matches!(self, ChangeStep::Change(ChangeMembers::ReplaceAllVoters(_), ..));
         (changes_voters || *self == ChangeStep::TransferLeadership) && !members.is_joint()

@@ -63,7 +63,8 @@ pub(crate) struct MembershipCoordinator {
     pub(crate) peers: PeerPool,
     pub(crate) registry: PeerRegistry,
     pub(crate) archive: Archive,
-    /// The layout version of the last change that this node drove, and each shard's progress in that change.
+    /// Each shard's progress in the last change that this node drove, with the version of the layout that
+    /// describes the change.
     pub(crate) stages: Arc<Mutex<(u64, MoveStages)>>,
 }
 
@@ -124,7 +125,7 @@ impl MembershipCoordinator {
     }
 
     /// Like [`MembershipCoordinator::write_layout`], but also stores `claim`. While a node replacement holds
-    /// a claim, other cluster changes are refused.
+    /// this lock, other cluster changes are refused.
     pub(super) async fn write_layout_and_claim(
         &self,
         version: u64,
@@ -229,10 +230,10 @@ impl MembershipCoordinator {
                 self.decode_and_publish_layout(&register)
             && claim.and_then(ReplacementClaim::conflict_reason).is_none()
         {
-            // Clear the register. It holds either a claim that a node replacement abandoned, or a layout
-            // restored from another cluster's backup. Such a layout is ignored because its cluster name
-            // differs, but it would take effect if the data were later restored under that name. A failed
-            // write is retried at the next check.
+            // Clear the register, which holds one of two leftovers. One is the lock of an abandoned node
+            // replacement. The other is a layout from another cluster's backup. That layout is ignored here
+            // because its cluster name differs, but it would take effect if this data were later restored
+            // under that name. A failed write is retried at the next check.
             drop(self.write_layout_and_claim(version, None, None).await);
         }
     }
@@ -286,8 +287,8 @@ impl MembershipCoordinator {
             }
             let mut stage = self.advance_move_on_leader(shard).await;
             if stage == ReplicaChangeStage::Done {
-                // Confirm the result, because a deposed leader can report an outdated membership, and nodes
-                // are permanently retired once all shards are done.
+                // Confirm the membership, because a deposed leader can report an outdated one. A mistake
+                // could not be undone: once all shards are done, the removed nodes are retired permanently.
                 let confirmed = self.cluster_view.confirmed_members(shard).await;
                 if !confirmed.is_some_and(|members| planned.is_complete(&members)) {
                     stage = ReplicaChangeStage::Swapping;
@@ -338,8 +339,8 @@ impl MembershipCoordinator {
         }
     }
 
-    /// Returns each shard's progress in the change of layout `version`. Returns `None` if shard 0's leader
-    /// does not answer or reports another version.
+    /// Returns each shard's progress in the change that the layout with this `version` describes. Returns
+    /// `None` if shard 0's leader does not answer or reports another version.
     pub(super) async fn fetch_stages(&self, version: u64) -> Option<MoveStages> {
         let leader = self.leader(LAYOUT_SHARD)?;
         let (driven_version, stages): (u64, MoveStages) = if leader == self.config.node {

@@ -27,7 +27,7 @@ pub struct ClusterLayout {
     pub replica_count: u16,
     /// All nodes, including those that are being added or removed.
     pub nodes: BTreeMap<NodeId, LayoutNode>,
-    /// The preferred leader of each shard. Empty until the first change.
+    /// The node that should lead each shard, in shard order. Empty until the first change.
     pub preferred_leaders: Vec<NodeId>,
     pub change: Option<ActiveChange>,
     /// The nodes that were added by completed changes. A request to add such a node again is treated as a
@@ -90,8 +90,9 @@ impl PlannedMove {
 }
 
 impl ClusterLayout {
-    /// Derives a layout from the `members` of each shard, for a cluster that has not stored a layout. Nodes
-    /// without replicas come from the configuration, unless the `history` has retired them.
+    /// Derives a layout from the Raft membership of each shard, for a cluster that has not stored a layout.
+    /// Nodes without replicas come from the configuration, unless `history` lists them as removed or
+    /// replaced.
     pub(crate) fn derive(
         config: &Config,
         members: &[Members],
@@ -99,8 +100,8 @@ impl ClusterLayout {
     ) -> ClusterLayout {
         let logged = members.iter().flat_map(|members| members.addresses.clone());
         let mut peers: BTreeMap<NodeId, String> = logged.collect();
-        // Of the configured storage nodes without replicas, only these are members. The others have yet to be
-        // added to the cluster.
+        // A configured storage node without replicas is a member only if the cluster's initial placement gave
+        // it none. Any other such node has yet to be added to the cluster.
         let initially_empty =
             initially_empty_nodes(&config.storage_nodes(), config.replica_count, config.shard_count, history);
         for (&node, address) in
@@ -142,7 +143,7 @@ impl ClusterLayout {
         self.removed_nodes.extend(leaving);
     }
 
-    /// Replaces the `outgoing` nodes with `new`, also as preferred leaders.
+    /// Replaces the `outgoing` nodes with `new`, both in the list of nodes and in the preferred leaders.
     pub(crate) fn replace_nodes(&mut self, outgoing: &BTreeSet<NodeId>, new: NodeId, node: LayoutNode) {
         self.nodes.retain(|id, _| !outgoing.contains(id));
         self.nodes.insert(new, node);

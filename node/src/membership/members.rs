@@ -9,19 +9,21 @@ use crate::replicas::Replicas;
 /// Updates three things from `stored`: the node's shared copy of the shard's membership, whether the replica
 /// serves reads, and whether it may start elections. Returns whether the replica serves reads.
 ///
-/// This function must not connect to new members, because a Raft learner replays old memberships, which have
-/// outdated addresses and removed nodes. The `cluster_view` module connects to them instead.
+/// This function must not connect to the listed members. A Raft learner replays old memberships, which have
+/// outdated addresses and removed nodes. The `cluster_view` module opens the connections instead.
 pub(crate) fn publish_membership(replicas: &Replicas, replica: &Replica, stored: &StoredMembership) -> bool {
     let Some((members, slot)) = Members::from_log(stored).zip(replicas.slot(replica.shard)) else {
         return false;
     };
+    // A tombstone means that this node deleted an earlier replica of the shard. Memberships from before that
+    // removal may still list this node, but must not let it serve reads or start elections.
     let is_current =
         replica.tombstone.is_none_or(|tombstone| tombstone.precedes_membership(*stored.log_id()));
     if replica.tombstone.is_some() {
         replica.raft.runtime_config().elect(is_current);
     }
     let is_serving = is_current && members.is_voter(*replica.raft.node_id());
-    // A learner replays old memberships. They must not replace a newer membership that other nodes reported.
+    // Do not let an old membership that a learner replays replace a newer one that other nodes reported.
     if is_serving || members.log_index >= slot.membership.get().log_index {
         slot.membership.set(members);
     }

@@ -138,7 +138,8 @@ impl Planner {
             Assignment::new(voters.iter().enumerate().map(preferred).collect(), self.zones.len());
         for (shard, voters) in voters.iter().enumerate() {
             if placed.nodes_by_shard[shard].is_empty() {
-                // Ties go to the lowest id. The order of `voters` depends on which replicas have just moved.
+                // Break ties by node id, because the order of `voters` depends on which replicas have just
+                // moved.
                 let leader = voters.iter().min_by_key(|&&node| (placed.loads[node], node));
                 placed.add(shard, *leader.expect("every shard has a voter"));
             }
@@ -211,8 +212,8 @@ impl Assignment {
     /// Evens out the number of shards per node. `cost(shard, shard_nodes, from, to)` returns the cost of a
     /// reassignment, or `None` to forbid it.
     fn balance<C: Ord>(&mut self, cost: impl Fn(usize, &[usize], usize, usize) -> Option<C>) {
-        // A node that cannot give away a shard is dropped from the candidates for good. Later reassignments
-        // cannot change that, because they start at nodes whose load is no higher.
+        // A node that cannot give away a shard is never tried again. The most loaded node is always tried
+        // first, so later reassignments start at nodes with no higher load and cannot help that node.
         let mut candidate_sources = BTreeSet::from_iter(0..self.loads.len());
         while let Some(&source) = candidate_sources.iter().min_by_key(|&&node| Reverse(self.loads[node])) {
             let chain = self.find_chain(source, &cost);

@@ -217,8 +217,8 @@ impl ReplacementPreflight {
     }
 }
 
-/// Returns whether a Raft group includes `new` or an `outgoing` node. Also returns `true` if the group's
-/// logged membership is unknown.
+/// Returns whether a Raft group includes `new` or an `outgoing` node. Also returns `true` if no membership
+/// from the group's log is known, because the group might include them.
 pub(crate) fn is_involved(members: &Members, outgoing: &BTreeSet<NodeId>, new: NodeId) -> bool {
     members.log_index.is_none() || members.nodes().any(|node| node == new || outgoing.contains(&node))
 }

@@ -148,8 +148,8 @@ impl Node {
         let all_done = shards.iter().all(|(_, stage)| *stage == ReplicaChangeStage::Done);
         let mut wait_reason = None;
         if all_done {
-            // Update the layout (the stored list of nodes) before retiring the old node. Retiring it unblocks
-            // other cluster changes, and they must not start from the old layout.
+            // Update the cluster layout (the stored list of nodes) before retiring the old node. Once that
+            // node is retired, other cluster changes may start, and they must see the new layout.
             wait_reason = match self.membership_coordinator.record_replacement(replacement, &outgoing).await {
                 Ok(()) => self.retire_nodes(&preflight, outgoing, new_node_id, deadline).await,
                 Err(error) => Some(error.to_string()),
@@ -210,8 +210,9 @@ impl Node {
         Ok(new_node_states)
     }
 
-    /// Rejects a new node that has another cluster's data, before the replacement is recorded. This check can
-    /// miss such data if the local replica is not initialized yet, so each shard's leader repeats it.
+    /// Rejects a new node that has another cluster's data, before the replacement is recorded. The check
+    /// compares each shard's secret on the new node with the local replica's secret. An uninitialized local
+    /// replica has no secret yet, so each shard's leader repeats the check.
     async fn check_new_node_states(
         &self,
         new: NodeId,
@@ -261,8 +262,9 @@ impl Node {
     /// Persists the replacement on the new node, then on each responding member in id order. Returns the
     /// reason to wait if a node fails to persist it.
     ///
-    /// The fixed order resolves conflicts between two concurrent replacements. If both add the same node, the
-    /// one that reaches that node first wins. Otherwise, the one that first reaches a member they share wins.
+    /// The fixed order decides between two conflicting replacements that run concurrently. If both add the
+    /// same node, the first to reach that node wins. Otherwise, the winner is the first to reach the
+    /// lowest-numbered member that both contact.
     async fn record_start(
         &self,
         replacement: &NodeReplacement,

@@ -45,7 +45,7 @@ pub struct ShardMove {
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeError {
-    /// The request changed nothing. The text has the reason and the remedy.
+    /// The request changed nothing. The message gives the reason and the remedy.
     #[error("{0}")]
     Refused(String),
     /// The change may have been recorded. Repeating the request is safe.
@@ -71,8 +71,8 @@ impl Node {
     /// Returns the newest layout that this node knows, and the progress of any change under way. Needs no
     /// quorum.
     ///
-    /// Each node that responds appears with the zone and role that it reports now. The stored layout adopts
-    /// those values only with the next change.
+    /// For each node that responds, the result has the availability zone and role that the node reports now.
+    /// The stored layout keeps the old values until the next cluster change.
     ///
     /// # Errors
     /// Fails if this node knows no node of the cluster.
@@ -116,8 +116,8 @@ impl MembershipCoordinator {
             let (mut layout, members) = match self.query_nodes_and_plan(stored.layout.as_ref(), request).await
             {
                 Ok(planned) => planned,
-                // A concurrent request changed the layout. Planning may have failed only because the nodes
-                // already show that change, so try again.
+                // A concurrent request changed the layout. Planning may have failed only because it compared
+                // the old layout with nodes that had already changed, so try again.
                 Err(_) if self.read_layout().await?.version != stored.version => continue,
                 Err(error) => return Err(error),
             };
@@ -164,8 +164,8 @@ impl MembershipCoordinator {
         let current = stored.cloned().unwrap_or_else(|| {
             let members = self.known_members();
             let mut derived = self.derive_layout(&members);
-            // No layout is stored, so a node without replicas is listed only because this node's
-            // configuration names it. If the request adds such a node, treat it as new.
+            // The derived layout can include nodes from the local configuration file that have not joined
+            // yet. Remove those that the request adds and that hold no replica, so that they count as new.
             let holds_replicas = |node| members.iter().any(|members| members.contains(node));
             derived.nodes.retain(|&node, _| holds_replicas(node) || !joining_nodes.contains_key(&node));
             derived
@@ -218,7 +218,7 @@ impl MembershipCoordinator {
         if let Some(change) = &layout.change {
             return Err(ChangeError::Refused(change.conflict_reason()));
         }
-        // If the new node does not respond, use default attributes. The next cluster change fills them in.
+        // If the new node does not respond, use the default zone and role until the next cluster change.
         let reported = self.fetch_report(replacement.new).await.unwrap_or_default().node;
         layout.replace_nodes(
             outgoing,

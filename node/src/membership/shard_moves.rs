@@ -24,9 +24,9 @@ use crate::replica::Replica;
 impl MembershipCoordinator {
     /// Takes the next step in moving the shard of `replica`, and returns the stage that the move has reached.
     ///
-    /// The node that coordinates the cluster change requests each step, but the target voters are read from
-    /// the stored layout. A delayed request, or a request from a former coordinator, therefore cannot move
-    /// the shard to the target of an earlier change.
+    /// The target voters are read from the stored layout, not from the request for this step. The request may
+    /// be delayed, or may come from a node that no longer coordinates the cluster change. Such a request must
+    /// not move the shard to the target of an earlier change.
     pub(super) async fn take_move_step(
         &self,
         replica: &Replica,
@@ -66,9 +66,10 @@ impl MembershipCoordinator {
 
     /// Checks that each `incoming` node is connected, in both directions, to every other `target` voter.
     ///
-    /// On connecting, a node records the id of its peer's data directory. If that id changes later, the peer
-    /// has lost its data. Connections to a quorum are not enough: a voter that missed the first id could not
-    /// detect the loss, and could form a quorum with the peer that lost its data.
+    /// Connections to a quorum are not enough, because every voter must be able to detect that a peer has
+    /// lost its data. A node records the id of a peer's data directory when they connect, and detects the
+    /// loss when that id changes. A voter that never saw the original id could form a quorum with the emptied
+    /// peer.
     pub(crate) async fn check_connections(
         &self,
         target: &BTreeSet<NodeId>,
@@ -115,8 +116,8 @@ fn next_step(
     if !unplanned_learners.is_empty() {
         return add(ChangeMembers::RemoveNodes(unplanned_learners));
     }
-    // A cluster that started as a single node may have no address in its Raft log, or an address that other
-    // nodes cannot reach. Always fill in an empty address. Replace any other only if the voters are changing.
+    // If the cluster started as a single node, that node's address in the Raft log may be empty or
+    // unreachable. Always fill in an empty address. Replace a non-empty one only if the voters are changing.
     let is_outdated = |logged: &String, address: &String| {
         logged != address && (logged.is_empty() || voters != target_voters)
     };

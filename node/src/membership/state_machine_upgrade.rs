@@ -1,7 +1,7 @@
 //! Activates a new version of a shard's state machine once every member of the shard supports that version.
 //!
 //! A leader that supports a newer version queries the other members and commits the activation to the log.
-//! After that, older releases cannot continue, because their state would diverge.
+//! After that, older releases cannot run the shard, because their state would diverge.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -101,9 +101,9 @@ async fn activate_version(replica: &Replica, version: u16) {
         op: ShardOp::Command(Command::UpgradeStateMachine(UpgradeStateMachine { version }), None),
         leader_term: leader_info.leader_term,
         sent_at: leader_info.clock.now(ClockReading::now()),
-        // Set no deadline. A node with an older release exits when it reaches this log entry, even if the
-        // entry has expired. With a deadline, such a node could exit although the version was never
-        // activated.
+        // Set no deadline, so that the activation always takes effect once it is in the log. A node with an
+        // older release exits when it reaches this log entry, even if the entry has expired. With a deadline,
+        // such a node could exit although the version was never activated.
         not_after: UnixMillis::NEVER,
     };
     let (reply_to, response) = ReplyTo::local();

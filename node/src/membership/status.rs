@@ -60,7 +60,8 @@ pub struct ClusterTopology {
 }
 
 impl Node {
-    /// Returns the ids of all nodes of the cluster that this node knows of, including gateways.
+    /// Returns the ids of all cluster nodes that this node knows of, including gateways (which hold no
+    /// replicas).
     pub fn cluster_nodes(&self) -> BTreeSet<NodeId> {
         self.cluster_view.nodes()
     }

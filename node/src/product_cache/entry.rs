@@ -10,8 +10,8 @@ use smallvec::SmallVec;
 
 #[derive(Default)]
 pub(super) struct CachedProduct {
-    /// The merged product. `None` until lane 0 has reached this cache, because lane 0 supplies the price and
-    /// the other sale terms.
+    /// The merged product. It is `None` until the first lane is cached, because that lane supplies the price
+    /// and the other sale terms.
     pub(super) merged: Option<Arc<ProductView>>,
     /// One per shard, in no particular order.
     pub(super) shard_parts: SmallVec<[ShardProductPart; 1]>,
@@ -21,8 +21,8 @@ pub(super) struct CachedProduct {
 #[derive(Clone, Encode, Decode)]
 pub(super) struct ShardProductPart {
     pub(super) shard: ShardId,
-    /// A log index at which the shard had this state of the product. The index is that of the last change or
-    /// a later one, so it can differ between nodes.
+    /// A Raft log index at which the shard had this state of the product. It may be later than the index of
+    /// the last change, so it can differ between nodes.
     pub(super) changed_at_index: u64,
     pub(super) view: Arc<ProductView>,
     pub(super) sales_stats: Option<SalesStats>,

@@ -26,7 +26,7 @@ const PAGE_SCANNED_PRODUCTS_MAX: usize = 8_192;
 const PAGE_PRODUCTS_MAX: usize = 2_048;
 /// Approximate maximum size of a page. The product that reaches this size is the last on the page.
 const PAGE_BYTES: usize = 1 << 20;
-/// How long the replica keeps collecting the ids of changed reservations after a reader last asked for them.
+/// How long the source keeps collecting the ids of changed reservations after a reader last asked for them.
 const RESERVATION_COLLECTION_PERIOD: Duration = Duration::from_secs(5);
 
 /// A shard's values that do not belong to any product, as of one log index.
@@ -35,7 +35,8 @@ pub(crate) struct ShardSummary {
     pub(crate) applied_index: u64,
     pub(crate) event_sequence: u64,
     pub(crate) alarms: AlarmCounts,
-    /// `None` until the shard is initialized.
+    /// The shard's secret key for hashing, for example of idempotency keys. `None` until the shard is
+    /// initialized.
     pub(crate) secret: Option<[u8; 16]>,
 }
 
@@ -212,8 +213,9 @@ impl ProductCache {
         page
     }
 
-    /// Stores the products of another node's page. Pass `completed_summary` with the last page of a series. It must
-    /// be the oldest summary among the series' pages, because a product can change after its page was read.
+    /// Stores the products in a page from another node. Pass `completed_summary` only with the last page of a
+    /// transfer. It must be the oldest summary among the transfer's pages, because a product can change after
+    /// its page was read.
     pub(crate) fn apply_changes(
         &self,
         shard: ShardId,
@@ -223,8 +225,8 @@ impl ProductCache {
         let has_parts = !page.parts.is_empty();
         let mut state = self.write();
         for part in page.parts {
-            // Do not log a product that was just taken off sale for inconsistent counts (frozen). The nodes
-            // with a replica of its shard log that.
+            // `insert` reports a product that was just frozen (taken off sale for inconsistent counts).
+            // Ignore that result, because the nodes with a replica of the shard already log it.
             state.insert(part, false);
         }
         if let Some(summary) = completed_summary {

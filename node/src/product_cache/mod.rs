@@ -46,7 +46,7 @@ pub(crate) struct ReplicaUpdate {
     pub(crate) summary: ShardSummary,
     pub(crate) views: Vec<ProductView>,
     pub(crate) sales_stats: Vec<(ProductId, SalesStats)>,
-    /// The reservations that changed. It is `None` unless the replica collects them for other nodes.
+    /// The reservations that changed, or `None` if no other node has asked the replica to collect them.
     pub(crate) reservations: Option<Vec<ReservationId>>,
     /// Whether the replica loaded a snapshot. The update then lists all products and all sales statistics.
     pub(crate) is_snapshot: bool,
@@ -113,7 +113,6 @@ impl ProductCache {
         counts
     }
 
-    /// Returns the change tracker for products and reservations.
     pub fn changes(&self) -> &ChangeTracker {
         &self.changes
     }
@@ -169,8 +168,8 @@ impl ProductCache {
     }
 
     fn finish_write(&self, state: RwLockWriteGuard<'_, CacheState>, has_changed_products: bool) {
-        // Every reservation and purchase request reads `has_multi_lane_products`, so write it only once to avoid cache line
-        // contention.
+        // Write `has_multi_lane_products` only once. Every reservation and purchase request reads it, so
+        // repeated writes would cause cache line contention.
         if !state.products_with_lanes.is_empty() && !self.has_multi_lane_products.load(Ordering::Relaxed) {
             self.has_multi_lane_products.store(true, Ordering::Relaxed);
         }

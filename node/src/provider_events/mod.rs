@@ -85,8 +85,8 @@ pub async fn record_event(
     {
         return Ok(EventOutcome::Recorded);
     }
-    // Record a refund or dispute on its order. The first state machine version has no `PaymentChanged`
-    // command, so skip this during a rolling upgrade. `EventPoller` finds the event after the upgrade.
+    // Record a refund or dispute on its order. Skip this step while the shard still runs version 1 of its
+    // state machine, which has no `PaymentChanged` command. `EventPoller` finds the event after the upgrade.
     if let Some(intent) = event
         .intent
         .clone()

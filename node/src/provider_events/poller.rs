@@ -1,9 +1,9 @@
 //! Polls the payment provider for refund and dispute events, so that orders are updated even if no webhook
 //! arrives.
 //!
-//! The leader of shard 0 polls every provider account for the whole cluster. A poll lists 100 events per
-//! call. If a new event lacks a reservation id, the poll reads the id from the event's payment intent. The
-//! cost of a poll does not depend on the number of orders.
+//! The leader of shard 0 polls every merchant account at the provider, on behalf of the whole cluster. A poll
+//! lists 100 events per call. If a new event lacks a reservation id, the poll reads the id from the event's
+//! payment intent. The cost of a poll does not depend on the number of orders.
 //!
 //! Shard 0 stores a cursor for each account: the time up to which its events are recorded. A new leader
 //! starts listing at the cursor minus [`CURSOR_OVERLAP`].
@@ -166,7 +166,7 @@ impl AccountPollState {
         self.cursor = Some(started_at);
         if has_new_events {
             let advance = Command::AdvanceProviderCursor(self.account.clone(), started_at);
-            // If this fails, the next leader only repeats some work.
+            // Ignore a failure: the next leader would start from the older cursor and only repeat some work.
             drop(
                 node.request(CURSOR_SHARD, ShardOp::Command(advance, None), Instant::now() + RECORD_TIMEOUT)
                     .await,

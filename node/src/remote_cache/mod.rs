@@ -120,7 +120,7 @@ impl RemoteShardCache {
         kind: CallKind,
         body: &[u8],
     ) -> Result<Bytes, Refusal> {
-        // This refusal makes the caller try another replica, which may be in contact with the leader.
+        // The local replica may be missing or out of date. `UnknownShard` makes the caller try another one.
         let replica = self.current_replica(shard).ok_or(Refusal::UnknownShard)?;
         let respond = async {
             let response = match kind {
@@ -187,7 +187,7 @@ impl Node {
         let (slot, state) = (self.replicas.slot(shard)?, self.remote_cache.shard(shard)?);
         state.awaited_sequence.send_modify(|wanted| *wanted = sequence.max(*wanted));
         self.product_cache().wait_for(shard, |summary| summary.event_sequence >= sequence).await;
-        // A replica that has just become a voter can be behind the cache.
+        // Wait for the local replica too, because it can be behind the cache just after it becomes a voter.
         let (mut applied_sequence, mut serving) = (slot.stats.watch_event_sequence(), slot.watch_serving());
         tokio::select! {
             biased;

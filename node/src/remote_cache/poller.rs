@@ -14,10 +14,10 @@ use crate::product_cache::{ChangesPage, ChangesRequest, ProductCache, ShardSumma
 use crate::replicas::ReplicaSlot;
 
 /// Minimum time between the starts of two polls, so that one call fetches a burst of changes. A poll starts
-/// earlier only if a reader is waiting for a newer event.
+/// earlier only if a request is waiting for an event that the cache does not have yet.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// How long a replica waits for a change before it responds without one. A replica without a leader refuses
-/// new polls, so this also limits how long the cache keeps polling a stale replica.
+/// How long a replica waits for a change before it responds without one. This also limits how long the cache
+/// stays with a replica that has lost its leader, because such a replica refuses the next poll.
 const LONG_POLL_WAIT: Duration = Duration::from_secs(1);
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 

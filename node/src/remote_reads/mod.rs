@@ -25,8 +25,8 @@ use tracing::debug;
 use crate::archive::OrderRef;
 use crate::{Node, call};
 
-/// Timeout for a read that needs a few disk accesses. It must expire before the client's own timeout does,
-/// because later reads avoid a hung replica only after a read of that replica has timed out here.
+/// Timeout for a read that needs a few disk accesses. It must be shorter than the client's timeout. This node
+/// learns to avoid a hung replica only when this timeout expires, not when the client gives up.
 pub(crate) const REMOTE_READ_TIMEOUT: Duration = Duration::from_secs(3);
 /// The limit on queued reads. The same limit applies separately to reads in progress.
 const PENDING_READS_MAX: usize = 1_024;
@@ -45,6 +45,7 @@ pub(crate) enum RemoteRead {
     Consumers,
     LocateOrder {
         target: OrderRef,
+        /// The replica answers only if at least this many commands have changed its order archive.
         generation_min: u64,
     },
     RestoreErasedOrders(BuyerId),
@@ -67,8 +68,8 @@ pub(crate) enum RemoteRead {
 
 /// A request about the snapshots that one node keeps for a backup. `id` identifies a download or a cut.
 ///
-/// A product's stock can be split into lanes, one per shard. A cut is a set of snapshots of those shards,
-/// taken while stock transfers between lanes are paused, so that the snapshots are consistent.
+/// A cut is a consistent set of snapshots of several shards. It is needed when a product's stock is split
+/// over those shards (into lanes). Stock transfers between lanes are paused while a cut is taken.
 #[derive(Encode, Decode)]
 pub(crate) enum ExportRequest {
     PauseLanes {

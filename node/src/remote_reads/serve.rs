@@ -113,7 +113,8 @@ fn encode_journal_response<T: Encode>(result: Result<T, JournalReadError>) -> Re
     encode_response(Some(result).filter(|result| !matches!(result, Err(JournalReadError::Unavailable))))
 }
 
-/// Encodes a file's bytes as `Some`, or `None` if the file has been or must first be rewritten.
+/// Encodes a file's bytes as `Some`. Encodes `None` for an outdated archive file: either a newer version has
+/// replaced it, or it still holds data that must be removed, such as that of an erased buyer.
 fn encode_file_response(result: Result<Bytes, BackupReadError>) -> Result<Bytes, Refusal> {
     match result {
         Ok(bytes) => encode_response(Some(Some(&bytes[..]))),

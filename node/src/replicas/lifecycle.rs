@@ -92,8 +92,9 @@ impl ReplicaLifecycle {
         self.replicas.set_serving(slot, false);
         stop.run_until_cancelled(replica.wait_for_state_machine_drop()).await?;
         drop(replica);
-        // Confirm the removal again now that the replica has stopped. Before the stop, the leader could have
-        // added the replica back and relied on entries that the replica acknowledged.
+        // Confirm the removal again now that the replica has stopped. Between the first confirmation and the
+        // stop, the leader may have added the replica back. The leader would then rely on the entries that
+        // the replica acknowledged, so they must not be deleted.
         let Some(removal_index) = stop.run_until_cancelled(self.confirm_removal(slot.shard)).await? else {
             return Some(self.open(slot, stop).await);
         };
@@ -104,8 +105,8 @@ impl ReplicaLifecycle {
                 info!(shard = %slot.shard, "deleted the replica, because the shard has moved to other nodes");
             }
         }
-        // Discard a pending request to open the replica, which may predate the removal. A leader that needs
-        // the replica retries.
+        // Discard any pending request to open the replica, because it may predate the removal. A leader that
+        // still needs the replica sends the request again.
         let _stale = slot.open_requests.notified().now_or_never();
         Some(result)
     }
@@ -140,7 +141,7 @@ impl ReplicaLifecycle {
     }
 
     async fn open(&self, slot: &ReplicaSlot, stop: &CancellationToken) -> Result<(), Error> {
-        // The wait that led here may have ended only because of the shutdown.
+        // The caller may have stopped waiting only because the node is shutting down.
         if stop.is_cancelled() {
             return Ok(());
         }
@@ -165,7 +166,8 @@ impl ReplicaLifecycle {
     }
 }
 
-/// Returns whether this node has never voted or stored an entry in the shard's Raft group.
+/// Returns whether this node has never voted or stored an entry in the shard's Raft group, and has never
+/// deleted a replica of the shard.
 fn is_unused(slot: &ReplicaSlot) -> bool {
     slot.log.vote().is_none() && slot.log.last_log_id().is_none() && !slot.has_tombstone()
 }

@@ -37,7 +37,7 @@ impl ReplicaStore {
     }
 
     /// Deletes the replica. `removal_index` is the log index of a committed Raft membership that excludes
-    /// this node. After an error, the data must not be used; [`ReplicaStore::finish_deletion`] tries again.
+    /// this node. After an error, do not use the data, and call [`ReplicaStore::finish_deletion`] to retry.
     pub(crate) async fn delete(&self, slot: &ReplicaSlot, removal_index: u64) -> io::Result<()> {
         let earlier_last_log_id = slot.tombstone.borrow().and_then(|earlier| earlier.last_log_id);
         // Read the snapshot's last log id too. Just after a snapshot is installed, it can be ahead of the

@@ -37,8 +37,8 @@ const REPLY_BYTES_MAX: usize = 128 << 10;
 const JOIN_BYTES_MAX: usize = 5 << 10;
 /// Typical encoded size of a reservation request or its reply, used to preallocate buffers.
 const TYPICAL_REQUEST_BYTES: usize = 128;
-/// Maximum number of concurrent calls. With only one call at a time, a request that the leader can refuse at
-/// once would wait for an unrelated request's fsync.
+/// Maximum number of concurrent RPCs. If only one ran at a time, a request that the leader can refuse at once
+/// would wait for the fsync of an unrelated request in the previous RPC.
 const CONCURRENT_CALLS_MAX: usize = 8;
 /// Time allowed for the leader's response after the latest deadline in a call.
 const RESPONSE_GRACE: Duration = Duration::from_millis(200);
@@ -47,9 +47,9 @@ const RESPONSE_GRACE: Duration = Duration::from_millis(200);
 #[derive(Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ForwardRequest {
     pub requests: Vec<LeaderRequest>,
-    /// Trace contexts of the sampled requests.
+    /// The trace id and parent span id of each request that is being traced.
     pub traces: Vec<[u8; 24]>,
-    /// Whether the sender's Raft vote still named the receiving leader and its term after these requests were
+    /// Whether the sender's Raft vote was still for the addressed leader and term after these requests were
     /// queued. If so, the leader counts the sender toward the quorum that confirms its leadership.
     pub sender_votes_for_leader: bool,
 }

@@ -2,8 +2,9 @@
 //! stock, and each buyer reserves from one fixed lane, the home lane. The sending node chooses the lane from
 //! its product cache, so it can choose wrongly for a new product that is not cached yet.
 //!
-//! The router redirects the request itself, so that the request keeps its original arrival time. A shard uses
-//! that time to reject a delayed request whose retry was already refused (see [`crate::shard::key_fence`]).
+//! The router resends the request, instead of asking the client to retry, so that the request keeps its
+//! original arrival time. A shard needs that time to recognize and reject a delayed request whose retry was
+//! already refused (see [`crate::shard::key_fence`]).
 
 use engine::lanes::{home_lane, lane_shard};
 use engine::{Command, CommandResult, OrderId, Refusal, ReservationId, ShardId, SubmitError};
@@ -17,8 +18,8 @@ pub(super) enum NextStep {
     Resend(ShardId),
 }
 
-/// Decides whether to return `result` or to resend `op` to the buyer's home lane. For a resend, rewrites the
-/// reservation and order ids in `op`, because they contain the shard.
+/// Decides whether to return `result` or to resend `op` to the buyer's home lane. Reservation and order ids
+/// contain their shard's id, so a resend also rewrites those ids in `op`.
 #[inline]
 pub(super) fn redirect_or_reply(
     op: &mut ShardOp,
@@ -41,8 +42,8 @@ pub(super) fn redirect_or_reply(
             lane_shard(product, home_lane(product, &reserve.buyer, lane_count), shard_count)
         }
         _ if reservation.shard() == product.shard(shard_count) => return NextStep::Reply(result),
-        // The request went to a lane other than lane 0, which happens only if the product exists. `NotFound`
-        // therefore means that this lane is still being created.
+        // The product's own shard holds lane 0. A node sends to another shard only if it knows that the
+        // product exists. `NotFound` from that shard therefore means that its lane is still being created.
         _ => reservation.shard(),
     };
     if shard == reservation.shard() {

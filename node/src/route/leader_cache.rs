@@ -21,10 +21,10 @@ const FETCH_TIMEOUT: Duration = Duration::from_millis(250);
 /// Time after a failed fetch during which the same node is not queried again.
 const FETCH_BACKOFF: Duration = Duration::from_millis(10);
 
-/// Lifetime of a cached entry. Requests are stamped with [`CachedLeader::now`], which lags the leader's clock
-/// by 100 ms at this age. With more lag, a client's retry could appear to have been sent before its first try
-/// was refused. The leader would then reject the retry as a delayed duplicate (see
-/// [`crate::shard::key_fence`]).
+/// Lifetime of a cached entry. It limits how far request timestamps lag the leader's clock: the estimate
+/// [`CachedLeader::log_time_at`] loses 100 ms in this time. With more lag, a client's retry could appear to
+/// have been sent before the first try was refused. The leader would then reject the retry as a delayed
+/// duplicate (see [`crate::shard::idempotency_key_fence`]).
 const TTL_MS: u64 = 50_000;
 
 /// A leader's term and secret, and the data to compute a lower bound on its log time.
@@ -68,7 +68,7 @@ pub struct LeaderCache {
 }
 
 impl LeaderCache {
-    /// Creates an empty cache. `local_info` receives this node's own leader info while this node leads the shard.
+    /// Creates an empty cache. `local_info` has a value while this node leads the shard.
     pub fn new(
         shard: ShardId,
         local_info: watch::Receiver<Option<LeaderInfo>>,

@@ -1,8 +1,8 @@
 //! Detects process pauses and backdates the requests that are read after one.
 //!
-//! Once a leader has refused a request, it rejects older requests with the same idempotency key (see
-//! [`crate::shard::key_fence`]). This stops a delayed original from taking effect after its retry was
-//! refused, but only if no request appears newer than it is.
+//! A client may retry a delayed request and be refused. The delayed original must then not take effect, so
+//! the leader rejects older requests with the same idempotency key (see [`crate::shard::key_fence`]). That
+//! check fails if the original gets a timestamp later than its real arrival.
 //!
 //! While the process or its machine is paused, requests sit in kernel buffers with unknown arrival times.
 //! Requests read shortly after a pause are therefore treated as having arrived at the start of the pause.
@@ -74,7 +74,8 @@ impl PauseDetector {
             *run_ms += elapsed_ms;
         } else {
             pauses.push_back((last_tick_ms, *run_ms));
-            // Count some running time, or a process whose ticks are all late would stay paused forever.
+            // A pause is forgotten only after enough running time. Count some even for a late tick, so that
+            // old pauses are still forgotten when every tick is late.
             *run_ms += TICK_INTERVAL_MS;
         }
         // Every tick adds running time, so the queue is bounded by the number of ticks in `BUFFER_DRAIN_MS`.

@@ -77,16 +77,16 @@ impl Router {
     /// Returns a router for the reads and stock transfers that refill a stock lane (one shard's share of a
     /// product's stock).
     ///
-    /// This router has its own queue for forwarding to each leader. A queue limits its calls in flight and
-    /// answers each batch as a whole. In a shared queue, a refill could get stuck behind the reservation
-    /// requests that wait for it.
+    /// Reservation requests can wait for a refill, so the refill must not queue behind them. This router
+    /// therefore has its own queues for forwarding to leaders. A shared queue could block the refill, because
+    /// a queue limits its calls in flight and answers each batch as a whole.
     pub(crate) fn for_lane_control(&self) -> Router {
         Router { routes: Arc::clone(&self.lane_control_routes), ..self.clone() }
     }
 
-    /// Returns whether this process was just suspended. Requests are then backdated to the start of the pause
-    /// (see [`PauseDetector`]). A leader that was elected after that time rejects those requests that have an
-    /// idempotency key.
+    /// Returns whether this process has just resumed from a pause. Requests then count as having arrived at
+    /// the start of the pause (see [`PauseDetector`]). A leader that was elected later rejects such a request
+    /// if the request has an idempotency key.
     pub fn was_recently_paused(&self) -> bool {
         self.pause_detector.is_backdating(ClockReading::now())
     }
@@ -137,8 +137,8 @@ impl Router {
 
     /// Like [`Router::request`] for many operations, whose results are returned in order.
     ///
-    /// The first send usually yields every result, so it does not create a future per operation. Retries
-    /// start once the first send is complete or turns out to be slow.
+    /// Most operations succeed on the first send, so only those that fail or are slow get a future of their
+    /// own. Retries start once all first sends have finished or have turned out to be slow.
     pub async fn request_all(
         &self,
         shard: ShardId,

@@ -42,8 +42,8 @@ pub(super) struct SendTarget {
     is_local: bool,
 }
 
-/// A future for the outcome of sending a request once. It cannot hang, because the local actor or the
-/// forwarder always either replies or drops the request.
+/// A future for the outcome of sending a request once. It cannot hang, because the shard's local actor and
+/// the forwarder always either reply or drop the request.
 pub(super) enum PendingSend<'r> {
     Local(oneshot::Receiver<LeaderReply>),
     Forwarded(oneshot::Receiver<ForwardOutcome>, &'r LeaderCache, LeaderTerm),
@@ -56,9 +56,9 @@ pub(super) enum SendOutcome {
     Answered(CommandResult),
     /// The request was not executed and can be sent again.
     NotExecuted,
-    /// The leader dropped the request, and no earlier copy of it was executed either. This happens if a later
-    /// request with the same idempotency key may have been refused, or if the leader gave up waiting for
-    /// stock from other shards.
+    /// The leader discarded the request, and no earlier copy of it was executed either. The leader does so if
+    /// it may have refused a later request with the same idempotency key, or if it gave up waiting for stock
+    /// from other shards.
     Superseded,
     Overloaded,
     Unknown,
@@ -185,10 +185,11 @@ fn build_request(
     timeout: Duration,
 ) -> LeaderRequest {
     let now = cached.log_time_at(send_time);
-    // The cached reading of the leader's clock may be newer than `send_time`. In that case `now` is that
-    // reading, so measure the request's age up to the moment when the reading was received.
+    // Measure the request's age up to the moment that `now` describes. That moment is normally `send_time`.
+    // If the leader's clock reading was received after `send_time`, it is the time of receipt.
     let age_ms = send_time.boot_ms.max(cached.received_at_ms).saturating_sub(arrived_at.boot_ms);
-    // `sent_at` must never be too late. The leader's clock may run 0.1% fast, so add 0.2% to the age.
+    // The request must never look newer than it is. The leader's clock may run 0.1% fast, so add 0.2% to the
+    // age.
     let sent_at = UnixMillis(now.0.saturating_sub(age_ms + age_ms / 500));
     let timeout =
         DurationMillis(u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX)).min(SENT_REQUEST_TTL);

@@ -1,8 +1,8 @@
 //! Sample messages that pin the wire encoding of calls between nodes. These calls change the cluster's
 //! membership, or share the cluster view (the leader and members of every shard).
 //!
-//! The samples also cover stored data: `ClusterLayout` has the same encoding in these calls, in the
-//! replicated state of shard 0, and in the file named `directory` that stores the cluster view.
+//! The samples also pin the stored encoding of `ClusterLayout`, which equals its wire encoding. The layout is
+//! stored in shard 0's replicated state and in the cluster view's file (named `directory`).
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! Golden samples of every peer message, stored in `tests/samples/peer-protocol-1.hex` as `name = hex` lines.
 //!
-//! During a rolling upgrade, nodes of two versions must be able to read each other's messages. Changing the
-//! encoding of a released message therefore requires a new message kind or protocol version.
+//! The samples detect changes of the encoding. During a rolling upgrade, nodes of two versions must read each
+//! other's messages, so changing a released message requires a new message kind or protocol version.
 
 mod calls;
 mod cluster;

@@ -2,8 +2,8 @@
 //! next batch of proposals, or parked (held back until it can be decided).
 //!
 //! A queued reservation request claims (sets aside) its units until it commits ([`super::claims`]). A request
-//! that needs claimed units is parked until the claim commits or fails ([`super::parked_requests`]). A request is also
-//! parked if its lane (this shard's share of the product's stock) has too few units
+//! that needs claimed units is parked until the claim commits or fails ([`super::parked_requests`]). A
+//! request is also parked if its lane (this shard's share of the product's stock) has too few units
 //! ([`super::lane_shortage`]).
 
 use engine::waiting_lists::WaitingListCommand;
@@ -166,8 +166,8 @@ impl<R> LeaderState<R> {
     /// Queues a new command. A reservation request is parked instead if uncommitted requests have claimed the
     /// units that it needs, if its lane is short of units, or if others are already parked for its product.
     ///
-    /// A refusal here cannot leak a payment slot, because a command that the applied state refuses never gets
-    /// a slot.
+    /// A refusal here does not need to release a payment slot. Only commands that the shard's current state
+    /// accepts get a slot, and this function refuses only commands that the same state rejects.
     fn enqueue_or_park(
         &mut self,
         engine: &Shard,
@@ -251,13 +251,14 @@ impl<R> LeaderState<R> {
 
     /// Rejects a delayed request whose idempotency key was, or may have been, refused since it was sent.
     ///
-    /// If the state refuses the request anyway, the reply is that refusal. Otherwise the reply is
-    /// `Superseded`, which promises that no request with the key has taken effect so far. To keep that
-    /// promise, the leader fences the key (rejects all requests with it that were sent earlier) and confirms
-    /// its leadership first.
+    /// If the shard's state refuses the request anyway, the reply is that refusal. Otherwise the reply is
+    /// `Superseded`, which promises that no request with the key has taken effect so far. Before it sends
+    /// that reply, the leader fences the key (rejects all requests with it that were sent earlier) and
+    /// confirms its leadership.
     ///
     /// The reply is never `WrongLane`, which would redirect the request to the lane that serves the buyer.
-    /// That lane could accept a key that this shard refused before the product existed.
+    /// That lane does not know which keys this shard has refused, for example before the product existed. It
+    /// could therefore accept a request that the client has already seen refused.
     fn reject_superseded(
         &mut self,
         engine: &Shard,
@@ -317,7 +318,7 @@ fn query_reply(result: Result<ShardResponse, Refusal>) -> LeaderReply {
     result.map_or_else(LeaderReply::Refused, |response| LeaderReply::Done { response, replayed: false })
 }
 
-/// Returns whether `command` adds a buyer to a waiting room, waitlist or draw (lottery).
+/// Returns whether `command` adds a buyer to a queue, waitlist or lottery.
 fn is_join(command: &Command) -> bool {
     matches!(command, Command::WaitingList(list_command) if matches!(**list_command, WaitingListCommand::Join(..)))
 }

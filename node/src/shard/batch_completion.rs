@@ -1,8 +1,8 @@
 //! Replies to the waiting clients when a proposed batch is applied or lost. A batch is lost if Raft rejected
 //! it or did not report its outcome.
 //!
-//! Also releases what [`super::admission`] set aside for each command: units of stock (a claim) and capacity
-//! at the payment provider (a payment slot).
+//! Before a command is proposed, [`super::admission`] may set aside units of stock (a claim) and capacity at
+//! the payment provider (a payment slot) for it. This module also releases those.
 
 use std::hint::black_box;
 
@@ -53,9 +53,10 @@ impl<R> LeaderState<R> {
             let (done, replayed) = match outcome {
                 Outcome::Done(done) => (done, false),
                 Outcome::Replayed(done) => (done, true),
-                // The command missed its deadline or needs a newer state machine version. Reply that it was
-                // not executed, so that the senders can retry. A duplicate request that waits for the same
-                // result may have a later deadline.
+                // The command missed its deadline or needs a newer state machine version. Reply "not
+                // executed" instead of refusing, so that the senders can retry. A retry can succeed even
+                // after a missed deadline, because the waiters may include duplicate requests with later
+                // deadlines.
                 Outcome::Refused(Refusal::TooLate | Refusal::NotReady) => {
                     let reply = LeaderReply::NotExecuted(NotExecutedReason::Expired);
                     waiters.into_iter().for_each(|waiter| ctx.reply(waiter.reply_to, reply.clone()));

@@ -51,8 +51,8 @@ pub struct NodeTime {
     /// a recent response of the leader. A new leader starts its clock from these estimates.
     pub estimate: Option<LogTimeEstimate>,
     /// The node's wall clock. The leader slews toward the nodes' wall clocks, and starts from them if no node
-    /// knows log time. Slewing toward `estimate` would drift without bound, because estimates always lag
-    /// slightly.
+    /// knows log time. It does not slew toward `estimate`: estimates always lag slightly, so log time would
+    /// fall further and further behind.
     pub wall: UnixMillis,
 }
 
@@ -107,7 +107,7 @@ impl LogClock {
     /// even with two clocks the lower median is the earlier one.
     ///
     /// `last_entry_time` must be the timestamp of the newest log entry, not merely of the last applied one,
-    /// because wall clocks are also validated against it.
+    /// because it is also used to recognize wall clocks that are far behind.
     pub fn from_quorum_times(
         reading: ClockReading,
         last_entry_time: UnixMillis,
@@ -158,9 +158,9 @@ impl LogClock {
 
 /// Returns the lower median of the wall clocks that are plausible given `log_time`.
 ///
-/// A clock far behind log time is ignored. Otherwise it would hold log time back, and the next leader would
-/// jump forward. If most clocks are far behind, however, log time itself must be ahead because several clocks
-/// were once wrong. All clocks then count.
+/// A clock far behind log time is ignored. Otherwise it would hold log time back, and log time would jump
+/// forward under the next leader. No clock is ignored if most are far behind, because then log time itself
+/// must be ahead. That happens after several clocks were wrong at once.
 fn median_wall_clock(times: &[NodeTime], log_time: UnixMillis) -> Option<UnixMillis> {
     let walls = times.iter().map(|time| time.wall);
     let is_behind = |wall: &UnixMillis| log_time.since(*wall) > WALL_CLOCK_GAP_MAX;

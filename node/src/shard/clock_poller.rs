@@ -18,8 +18,8 @@ use super::request::LeaderTerm;
 use crate::call;
 
 const QUORUM_TIMEOUT: Duration = Duration::from_millis(300);
-/// Extra wait for the remaining nodes once a quorum has responded. The leader follows the median of the wall
-/// clocks, and more samples improve that median.
+/// Extra wait for the remaining nodes once a quorum has responded. The leader steers log time toward the
+/// median of the nodes' wall clocks, and more samples improve that median.
 const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(30);
 
 /// A response with a longer round-trip time is discarded, because its clock readings may be too stale.

@@ -47,7 +47,7 @@ pub struct ShardCore<R> {
     hash_history: HashHistory,
     leader_clock: LeaderClockEstimate,
     known_leader: Option<LeaderTerm>,
-    /// The size limit of a batch, in units of [`log_entry::BYTES_PER_WEIGHT_UNIT`].
+    /// The size limit of a batch of commands, in units of [`log_entry::BYTES_PER_WEIGHT_UNIT`] bytes.
     batch_weight_max: usize,
     leader: Option<LeaderState<R>>,
     seeds: RandomSeeds,
@@ -157,7 +157,7 @@ impl<R> ShardCore<R> {
         }
     }
 
-    /// Sets whether events are collected or only counted.
+    /// Sets whether the events that applied entries emit are collected for publishing, or only counted.
     pub fn set_collect_events(&mut self, should_collect_events: bool) {
         self.should_collect_events = should_collect_events;
     }
@@ -323,8 +323,9 @@ impl<R> ShardCore<R> {
         }
     }
 
-    /// Replaces the state with one loaded from a snapshot. If this node leads, every waiting request gets a
-    /// reply. The leader state is then recreated here, because Raft will not announce the same term again.
+    /// Replaces the replicated state with one loaded from a snapshot. If this node leads, it discards its
+    /// leader state and replies to every waiting request. It then recreates the leader state at once, because
+    /// Raft will not announce the same term again.
     pub fn install_snapshot(
         &mut self,
         clock_reading: ClockReading,

@@ -1,11 +1,11 @@
 //! Fences (rejects) delayed duplicates of refused requests. All times are read from the shard's clock; see
 //! [`super::clock`].
 //!
-//! A client that gets no response retries, possibly through another node, and may be refused. If its first
-//! request were admitted afterwards, it would reserve units that the client does not know about. The leader
-//! therefore records when it refused each idempotency key, and rejects requests with that key that were sent
-//! earlier. It does not know what previous leaders refused, so it also rejects every request that has an
-//! idempotency key and was sent before the leader's term began.
+//! A client that gets no response retries, possibly through another node, and the retry may be refused. The
+//! first request may still arrive later, and would reserve units that the client does not know about. The
+//! shard's leader therefore records when it refused each idempotency key, and rejects requests with that key
+//! that were sent earlier. A new leader does not know what previous leaders refused. It therefore also
+//! rejects every request that has an idempotency key and was sent before its term began.
 
 use engine::{DurationMillis, UnixMillis};
 

@@ -1,4 +1,5 @@
-//! The shard actor's inbox. Internal work has priority and is never dropped; client requests are bounded.
+//! The shard actor's inbox. Internal work has priority, and its queue is unbounded. The queue of client
+//! requests is bounded.
 
 use std::collections::VecDeque;
 use std::iter;
@@ -19,8 +20,8 @@ use super::request::{LeaderReply, LeaderRequest, NotExecutedReason};
 const QUEUED_REQUESTS_MAX: usize = 100_000;
 /// Number of requests after which the actor yields its thread, so that load does not delay heartbeats.
 pub(crate) const REQUESTS_BEFORE_YIELD: usize = 4_096;
-/// Maximum size up to which requests are merged into one [`RequestGroup`]. The requests of a group share one
-/// clock read and one pass of memory prefetching.
+/// New requests join the last [`RequestGroup`] only if it stays within this size. Grouping saves work,
+/// because the requests of a group share one clock read and one pass of memory prefetching.
 const REQUESTS_PER_GROUP_MAX: usize = 1_024;
 
 /// Internal work, handled before any client request.
@@ -146,8 +147,9 @@ impl ShardInbox {
         reply_not_leader(queue.groups.into_iter().flat_map(|group| group.requests));
     }
 
-    /// Queues internal work. The queue needs no limit: each sender either waits for completion or sends one
-    /// item per batch, leadership check, snapshot, leader change or expiry poll.
+    /// Queues internal work. The queue needs no limit, because no sender can flood it. A sender either waits
+    /// until its work is done, or sends only one item per command batch, leadership check, snapshot, leader
+    /// change or poll for expired reservations.
     pub fn push_work(&self, work: InternalWork) {
         let mut queue = lock_ignoring_poison(&self.work);
         if self.is_closed.load(Ordering::Relaxed) {

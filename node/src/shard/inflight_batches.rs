@@ -27,7 +27,7 @@ pub(super) struct ProposalMeta<R> {
     /// The units set aside for the command until it commits. They count against the stock and the buyer's
     /// purchase limit. Set when the command is queued.
     pub(super) claim: Option<StockClaim>,
-    /// Arrival time, as [`super::clock::ClockReading::boot_us`].
+    /// When the command arrived, in microseconds since boot.
     pub(super) arrived_at_us: u64,
     /// Whether capacity at the payment provider is reserved for the command.
     pub(super) has_payment_slot: bool,
@@ -38,7 +38,7 @@ pub(super) struct InflightBatch<R> {
     pub(super) batch: Arc<BatchWithNonce>,
     /// One per proposal, in batch order.
     pub(super) metas: Vec<ProposalMeta<R>>,
-    /// Time of proposal, as [`super::clock::ClockReading::boot_us`].
+    /// When the batch was proposed, in microseconds since boot.
     pub(super) proposed_at_us: u64,
 }
 
@@ -93,7 +93,7 @@ impl<R> InflightBatches<R> {
     }
 }
 
-/// Reverses the batch if the deliberate `NewestFirst` bug is enabled to check that tests detect it.
+/// Reverses the batch if the `NewestFirst` bug is enabled. The bug is deliberate: tests must detect it.
 #[cfg(feature = "injected-bugs")]
 pub(super) fn maybe_inject_reordering<R>(batch: &mut [PendingProposal<R>]) {
     if engine::injected_bugs::is_active(engine::injected_bugs::Bug::NewestFirst) {

@@ -1,9 +1,9 @@
 //! Handles requests whose lane has too few units. A lane is one shard's share of a product's stock.
 //!
 //! Other lanes may still have units, so this shard's `SoldOut` refusal is not final. The leader parks (holds
-//! back) such requests. On behalf of all of them, it sends one [`UnitRequest`] to the coordinator that moves
-//! the product's stock between lanes ([`crate::lanes`]). The coordinator either moves units to this lane, or
-//! proves that the whole product had too few units at some time after the unit request was sent.
+//! back) such requests, and sends one [`UnitRequest`] for all of them. It goes to the lane coordinator, which
+//! moves stock between lanes ([`crate::lanes`]). The coordinator either moves units to this lane, or proves
+//! that the whole product had too few units at some time after the unit request was sent.
 
 use std::collections::BTreeSet;
 
@@ -21,15 +21,15 @@ use super::request::NotExecutedReason;
 /// The latest request for units that was sent to the coordinator on behalf of a product's parked requests.
 #[derive(Debug)]
 pub(super) struct UnitRequest {
-    /// Comes from the counter that also gives each parked request its sequence number. Parked requests with a
-    /// lower number arrived before this unit request was sent.
+    /// Unit requests and parked requests are numbered by the same counter. A parked request with a lower
+    /// sequence number therefore arrived before this unit request was sent.
     request_number: u64,
     is_answered: bool,
     /// The upper bound on the whole product's available stock, if the coordinator's answer proved a bound.
     stock_bound: Option<StockBound>,
     /// The idempotency keys of the duplicates (client retries) that arrived after this unit request was sent.
-    /// A duplicate gets the same result as its parked request, but `stock_bound` may be older than the
-    /// duplicate. `stock_bound` must therefore not be used to refuse these keys.
+    /// `stock_bound` must not be used to refuse a parked request with one of these keys. The duplicate would
+    /// share that refusal, although stock may have become available before the duplicate arrived.
     duplicate_keys: BTreeSet<[u8; 16]>,
 }
 
@@ -64,8 +64,8 @@ pub(super) fn is_lane_short(engine: &Shard, product: &ProductId, refusal: &Refus
     engine.has_lanes() && matches!(refusal, Refusal::SoldOut { .. }) && engine.lane_count(product) > 1
 }
 
-/// Returns the product that `command` asks for, if applying it gave a `refusal` for which [`is_lane_short`]
-/// is true.
+/// Returns the product that `command` asks for, if `refusal` says only that this shard's lane of that product
+/// has too few units.
 pub(super) fn product_with_short_lane(
     engine: &Shard,
     command: &Command,
@@ -82,8 +82,8 @@ pub(super) fn outgoing_claim(engine: &Shard, command: &Command) -> Option<StockC
     Some(engine.stock_availability(&transfer.product, u32::try_from(transfer.units).ok()?)?.claim)
 }
 
-/// Returns how many more units `command` would take now. It is a reservation request or an edit of a
-/// reservation.
+/// Returns how many additional units `command` would take now. Only a reservation request or an edit of a
+/// reservation can take units.
 pub(super) fn requested_units(engine: &Shard, command: &Command) -> u32 {
     match command {
         Command::EditReservation(edit) => edited_hold(engine, command)
@@ -152,7 +152,7 @@ impl<R> LeaderState<R> {
             let first_request_units = u64::from(requested_units(engine, &head.proposal.command));
             if first_request_units > lane.stock.available {
                 // Assume that each request behind the first needs one unit, to avoid scanning the queue. An
-                // estimate is enough, because the coordinator adds a share of the spare stock anyway.
+                // estimate is enough, because the coordinator sends some spare units beyond the demand.
                 let demand = LaneDemand {
                     lane: lane.lane,
                     first_request_units,

@@ -1,9 +1,9 @@
 //! A follower's estimate of log time: the clock with which the leader timestamps log entries. The follower
 //! polls the leader for samples. If the follower becomes leader, its clock continues from the estimate.
 //!
-//! A sample is out of date by its network delay, so the sample that extrapolates to the latest time is the
-//! most accurate. Using any other sample would move log time back on one failover and forward on the next,
-//! which would expire reservations early.
+//! The estimate extrapolates each sample to the present, and uses the latest result. Network delay makes
+//! every sample lag, so the latest result is the most accurate. A less accurate sample would move log time
+//! back on one failover and forward on the next. That forward jump would expire reservations early.
 //!
 //! The timestamps of log entries are not used as samples: an entry may have waited for an unknown time while
 //! there was no quorum or this node was down.
@@ -47,7 +47,8 @@ impl LeaderClockEstimate {
         if self.leader_term.is_some_and(|current| leader_term < current) {
             return;
         }
-        // Discard all samples after a long gap, during which the leader's clock may have been running slow.
+        // Discard all samples after a long gap. The leader's clock may have run slow during the gap, so an
+        // old sample could extrapolate to a later time than the new one and be chosen wrongly.
         let is_stale = reading.boot_ms.saturating_sub(self.last_sample_ms) > SAMPLE_WINDOW.0;
         if self.leader_term != Some(leader_term) || is_stale {
             *self = LeaderClockEstimate {

@@ -17,7 +17,8 @@ pub struct LeaderInfo {
 }
 
 impl LeaderInfo {
-    /// Returns the wire form. `reading` is the current local time, from which the leader's time is computed.
+    /// Returns the wire form. `reading` is this machine's current time, which is converted to the time on
+    /// `clock`.
     pub fn to_response(&self, reading: ClockReading) -> LeaderInfoResponse {
         LeaderInfoResponse {
             leader_term: self.leader_term,

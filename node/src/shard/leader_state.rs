@@ -31,13 +31,13 @@ pub(super) struct LeaderState<R> {
     pub(super) clock: Option<LogClock>,
     /// Difference between the earliest and latest wall clock of the nodes, when their clocks were last read.
     pub(super) clock_spread: DurationMillis,
-    /// The clock readings of a quorum, and when they were received. They are kept until `is_ready` is set,
-    /// because anchoring also needs the timestamp of the newest log entry.
+    /// The clock readings of a quorum, and when they were received. Anchoring also needs the timestamp of the
+    /// newest log entry, which is known only once `is_ready` is set. The readings wait here until then.
     node_times: Option<(ClockReading, Vec<NodeTime>)>,
     /// Commands waiting for the next batch.
     pub(super) queued_commands: VecDeque<PendingProposal<R>>,
     pub(super) inflight_batches: InflightBatches<R>,
-    /// Requests that are held back until it is known whether there is stock for them.
+    /// Requests that are held back (parked) until it is known whether there is stock for them.
     pub(super) parked_requests: ParkedRequests<R>,
     /// Units of stock that are set aside (claimed) for commands that have not committed yet.
     pub(super) claims: PendingClaims,
@@ -50,7 +50,8 @@ pub(super) struct LeaderState<R> {
     pub(super) current_arrived_at_us: u64,
     /// Whether a quorum confirmed this node as leader after the requests being processed were made.
     pub(super) is_leadership_confirmed: bool,
-    /// Whether the next flush proposes a batch even without commands, to advance the shard's replicated time.
+    /// Whether the next [`LeaderState::flush`] proposes a batch even without commands. The batch's timestamp
+    /// advances the shard's replicated time.
     pub(super) should_advance_time: bool,
     /// Whether a member node of this shard is short of memory. If so, new reservations and requests to join a
     /// waiting list are rejected.
@@ -220,8 +221,8 @@ impl<R> LeaderState<R> {
     }
 
     /// Releases the capacity that was reserved for `proposal` in the queue of payment provider calls, if any.
-    /// Do not call this if the proposal's outcome is unknown, because the payment may still start. The
-    /// capacity then stays reserved, but `payment_admission` limits how much can leak this way.
+    /// Do not call this if the proposal's outcome is unknown, because the payment may still start. If it
+    /// never starts, the capacity leaks, but `payment_admission` bounds such leaks.
     pub(super) fn release_payment_slot(&self, proposal: &Proposal, meta: &ProposalMeta<R>) {
         if let Some(account) = proposal
             .command
@@ -248,8 +249,9 @@ impl<R> LeaderState<R> {
         let Some(now) = self.now(ctx.clock_reading) else { return };
         let capped_time = engine.capped_batch_time(now, limits::DUE_TIMERS_MAX);
         if capped_time < now {
-            // More timers (such as reservation expiries) are due than one batch may process. Catch up with
-            // empty batches first, so that no command gets an outdated timestamp.
+            // More timers (such as reservation expiries) are due than one batch may process, so the next
+            // batch must have a timestamp before `now`. Commands must not get that outdated timestamp, so
+            // catch up with empty batches first.
             if self.inflight_batches.is_empty() {
                 self.propose(engine, ctx, capped_time, 0);
             }

@@ -1,8 +1,8 @@
 //! Checks that this node is still the leader, by asking whether a quorum still votes for it in its term. This
 //! is similar to Raft's ReadIndex. One such check is called a round.
 //!
-//! A node records a vote before announcing it. A node that still reports this term has therefore not helped
-//! elect a later leader. If a quorum reports the term, no later leader existed when the round started.
+//! If a quorum reports this term, no later leader existed when the round started. The reason is that a node
+//! records a vote before announcing it, so a node that helped elect a later leader would report a later term.
 //! openraft's own check is not used: it waits for each node's Raft task, and it can match a response to the
 //! wrong request (see `docs/adr/0005-refusals.md`).
 
@@ -92,8 +92,8 @@ impl LeadershipCheck {
         agreeing_nodes.map(|agreed| *self.lock_fastest_voters() = agreed).is_some()
     }
 
-    /// Returns whether `node` and this node form a quorum for `leader_term`. If so, no round is needed for a
-    /// request that `node` received while it still voted for that term.
+    /// Returns whether `node` and this node form a quorum for `leader_term`. If so, a request that `node`
+    /// forwards needs no round, provided that `node` still voted for that term when it received the request.
     pub fn is_confirmed_by(&self, node: NodeId, leader_term: LeaderTerm) -> bool {
         let pair = BTreeSet::from([self.local_id, node]);
         self.current_membership(leader_term)
@@ -106,8 +106,8 @@ impl LeadershipCheck {
 
     /// Returns the Raft group's membership, if it is up to date and this node still votes for `leader_term`.
     fn current_membership(&self, leader_term: LeaderTerm) -> Option<Arc<StoredMembership>> {
-        // Read the Raft metrics before the log. The log is updated first, so it then shows any membership
-        // change that the metrics missed.
+        // Read the Raft metrics first and the log second. A membership change reaches the log before it
+        // reaches the metrics, so the second read reveals any change that the first one missed.
         let membership = Arc::clone(&self.raft.get()?.server_metrics().borrow_watched().membership_config);
         let is_current =
             !is_membership_outdated(*membership.log_id(), self.log.latest_membership(), leader_term);

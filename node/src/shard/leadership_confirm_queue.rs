@@ -1,13 +1,14 @@
 //! Delays replies to reads and to refused commands until a quorum confirms that this node is still the
 //! leader.
 //!
-//! These replies come from the applied state without a log entry. That state is stale on a leader that was
-//! deposed without knowing it. Each reply therefore waits for a round (one poll of a quorum, see
-//! [`super::leadership_check`]) that starts after the reply was computed. One round covers all replies that
-//! are waiting when it starts.
+//! These replies are computed from the applied state, without a log entry. That state is stale on a leader
+//! that was deposed without knowing it. Each reply therefore waits for a round of checking that starts after
+//! the reply was computed. In a round, this node asks a quorum whether it still leads (see
+//! [`super::leadership_check`]). One round covers all replies that are waiting when it starts.
 //!
-//! A request forwarded by another node skips this queue if the two nodes form a quorum and the other node
-//! still voted for this leader after it received the request.
+//! A forwarded request skips this queue if the forwarding node has already confirmed the leadership. That is
+//! the case if the two nodes form a quorum, and the forwarding node's vote was still for this leader after
+//! the client's request arrived.
 
 use engine::UnixMillis;
 

@@ -117,8 +117,8 @@ pub enum ShardAction<R> {
     },
 }
 
-/// The shard's timers, such as reservation expiries. The task that sends [`ShardMessage::AdvanceTime`] uses
-/// them to decide when to do so.
+/// The state of the shard's timers, such as reservation expiries. A background task reads it to decide when
+/// to send [`ShardMessage::AdvanceTime`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimerDeadlines {
     /// The earliest deadline.

@@ -1,5 +1,4 @@
-//! The state and logic of one shard replica. Each replica has an actor (the inventory actor) that runs this
-//! code.
+//! The state and logic of one shard replica. Each replica has one actor that runs this code.
 //!
 //! [`core`] applies committed Raft entries. While this node is the leader, it also decides which requests to
 //! propose. It is synchronous and uses no threads, clocks or I/O. [`state_machine`] passes committed entries

@@ -1,9 +1,8 @@
 //! Parked reservation requests, which wait in arrival order for units of stock.
 //!
-//! A request is parked for one of two reasons. An earlier, uncommitted request may take the same units. Or
-//! this shard's share of the product's stock (its lane) has too few units. In the second case, the leader
-//! sends a [`UnitRequest`] to the task that moves units between the product's lanes; see
-//! [`super::lane_shortage`].
+//! A request is parked if an earlier, uncommitted request may take the same units. It is also parked if the
+//! product's stock is split across shards, and this shard's share (its lane) has too few units. The shard's
+//! leader then sends a [`UnitRequest`] to get units from other lanes; see [`super::lane_shortage`].
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -16,14 +15,14 @@ use super::lane_shortage::UnitRequest;
 /// Maximum number of parked requests per shard.
 pub(super) const PARKED_REQUESTS_MAX: usize = 100_000;
 
-/// Per-product FIFO queues of parked requests. Only the head of each queue is checked against the stock
-/// again.
+/// Per-product FIFO queues of parked requests. Only the first request of each queue is rechecked against the
+/// available stock.
 #[derive(Debug)]
 pub(super) struct ParkedRequests<R> {
     /// A queue is removed as soon as it is empty.
     queues: BTreeMap<ProductId, ParkedQueue<R>>,
     len: usize,
-    /// Lower bound on the deadlines, used to skip expiry scans.
+    /// No parked request expires before this time, so the scan for expired requests is skipped until then.
     earliest_deadline: UnixMillis,
     /// The next sequence number. Parked requests and [`UnitRequest`]s share this counter, so their numbers
     /// show which came first.
@@ -135,8 +134,7 @@ impl<R> ParkedRequests<R> {
         });
     }
 
-    /// Removes the requests whose deadline has passed. Scans all requests only once `earliest_deadline` has
-    /// passed.
+    /// Removes and returns the requests whose deadline has passed.
     pub(super) fn take_expired(&mut self, now: UnixMillis) -> Vec<PendingProposal<R>> {
         let mut expired = Vec::new();
         if now <= self.earliest_deadline {

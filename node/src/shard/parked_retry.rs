@@ -90,9 +90,9 @@ impl<R> LeaderState<R> {
             }
             Err(refusal) => LeaderReply::Refused(refusal),
         };
-        // An earlier copy of this request may have committed in a batch that was reported as lost. Its
-        // idempotency key is then stored. Propose the request in that case, because applying it returns the
-        // stored response.
+        // If the request's idempotency key is already stored, propose the request anyway, because applying it
+        // returns the stored response. This happens if an earlier copy of the request committed in a batch
+        // that the leader had given up as lost.
         let is_stored =
             proposal.key_fingerprint.as_ref().is_some_and(|key| engine.lookup_idempotency_key(key).is_some());
         Some(if is_stored { UnparkDecision::Propose(None) } else { UnparkDecision::Reply(reply) })
@@ -101,16 +101,16 @@ impl<R> LeaderState<R> {
     /// Returns whether the request has waited for half of the time between its arrival and its deadline. The
     /// request then stops waiting for units from other lanes (other shards' shares of the product's stock).
     ///
-    /// Other nodes forward requests in batches, and each batch is answered as a whole. A request that waited
-    /// until its deadline would make the rest of its batch time out too, even requests for other products.
+    /// It must not wait until its deadline, because other nodes forward requests in batches, and each batch
+    /// is answered as a whole. The rest of its batch would time out too, even requests for other products.
     fn is_halfway_to_deadline(&self, reading: ClockReading, pending: &PendingProposal<R>) -> bool {
         let waited_ms = reading.boot_us.saturating_sub(pending.meta.arrived_at_us) / 1_000;
         self.now(reading).is_some_and(|now| waited_ms >= pending.proposal.not_after.since(now).0)
     }
 
     /// Returns whether the node's memory limit and the payment provider's rate limit admit the request. If
-    /// the request starts a payment, reserves provider capacity (a payment slot) for it. The checks run here
-    /// because a request skips them on arrival if its lane has too few units.
+    /// the request starts a payment, reserves provider capacity (a payment slot) for it. These checks
+    /// normally run on arrival, but are postponed if this shard has too few of the product's units.
     fn try_admit_unparked(
         &self,
         engine: &Shard,

@@ -9,7 +9,7 @@ pub trait PaymentAdmission: Send + Sync {
     /// Tries to reserve enough of the provider account's rate limit to serve a new payment within `timeout`.
     fn try_admit(&self, account: &AccountName, timeout: DurationMillis) -> bool;
 
-    /// Releases the capacity that [`Self::try_admit`] reserved, if the request to pay had no effect after
+    /// Releases the capacity that [`Self::try_admit`] reserved, when the admitted payment did not start after
     /// all.
     fn release(&self, account: &AccountName);
 }

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
-/// A map whose keys are already hashes, computed with a secret. Clients cannot predict the keys or force
-/// collisions, so the map does not hash them again.
+/// A map that does not hash its keys. The keys must be hashes that were computed with a secret, so that
+/// clients cannot predict them or force collisions.
 pub(super) type PrehashedMap<K, V> = HashMap<K, V, BuildHasherDefault<IdentityHasher>>;
 
 /// Hasher that uses the first eight bytes of a key as its hash.

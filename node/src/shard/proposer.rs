@@ -49,8 +49,9 @@ impl Proposer {
         self.task.take()
     }
 
-    /// Queues a batch, or reports it as certainly lost if the queue is full. The queue has room for the
-    /// in-flight batches of four terms, so it fills only when terms change in quick succession.
+    /// Queues a batch, or reports it as certainly lost if the queue is full. The queue has room for four
+    /// times the per-term limit of in-flight batches, so it fills only when Raft terms change in quick
+    /// succession.
     pub(crate) fn propose(&self, request: ProposeRequest) {
         if let Err(mpsc::error::TrySendError::Full(request) | mpsc::error::TrySendError::Closed(request)) =
             self.queue.try_send(request)

@@ -103,8 +103,9 @@ pub enum NotExecutedReason {
     /// A queue or the payment provider is at capacity.
     Overloaded,
     /// No request sent so far with this idempotency key has taken effect in this shard, and none will. The
-    /// leader gives this reason in two cases: a later request with the same key was (or may have been)
-    /// refused, or the leader stopped waiting for stock from other shards.
+    /// leader gives this reason if a later request with the same key was (or may have been) refused. It also
+    /// does so if the product's stock is split across shards, and the leader gave up waiting for units from
+    /// the others.
     Superseded,
 }
 

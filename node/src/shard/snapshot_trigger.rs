@@ -10,7 +10,7 @@ pub struct SnapshotTrigger {
     /// Minimum log size between two snapshots.
     min_log_bytes: u64,
     last_snapshot_bytes: u64,
-    /// The threshold is raised by this many steps, each 1/32 of the threshold.
+    /// Raises the threshold by this many 32nds of itself, so that replicas do not snapshot at the same time.
     stagger_steps: u64,
     log_bytes_since_snapshot: u64,
 }
@@ -37,8 +37,8 @@ impl SnapshotTrigger {
         }
     }
 
-    /// Counts applied log bytes and returns whether a snapshot is due. The threshold is at least the size of
-    /// the last snapshot, which limits write amplification for a large state.
+    /// Counts applied log bytes and returns whether a snapshot is due. To limit write amplification, the next
+    /// snapshot is never due before the log has grown by the size of the last snapshot.
     pub fn record_applied(&mut self, bytes: u64) -> bool {
         self.log_bytes_since_snapshot = self.log_bytes_since_snapshot.saturating_add(bytes);
         let threshold = self.min_log_bytes.max(self.last_snapshot_bytes);

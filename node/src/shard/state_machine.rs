@@ -225,9 +225,9 @@ impl RaftStateMachine<RaftTypes> for ShardStateMachine {
     }
 }
 
-/// Writes one snapshot of a captured state. If the disk is full, or the shard's event files (`journal`)
-/// cannot be synced, the snapshot is postponed. That is safe, because the log retains the entries that the
-/// snapshot would cover.
+/// Writes one snapshot of a shard's state. The snapshot is postponed if the disk is full, or if the files
+/// that store the shard's events cannot be synced. Postponing is safe, because the Raft log retains the
+/// entries that the snapshot would cover.
 pub struct ShardSnapshotBuilder {
     shard: ShardId,
     inbox: Arc<ShardInbox>,
@@ -261,9 +261,9 @@ struct SnapshotPostponed {
 }
 
 impl ShardSnapshotBuilder {
-    /// Builds a snapshot to replace `current`. If the write is postponed, returns `current` instead and
-    /// reports a snapshot size of zero. The actor waits longer after a larger snapshot, so zero makes it
-    /// request the next one as early as possible.
+    /// Builds a snapshot to replace `current`. If the write is postponed, returns `current` instead. It then
+    /// reports a snapshot size of zero, so that the actor retries as early as possible: the actor's interval
+    /// between snapshots grows with the reported size.
     async fn build_replacement_snapshot(
         &self,
         state: StateSnapshot,
@@ -298,8 +298,8 @@ impl ShardSnapshotBuilder {
         }
     }
 
-    /// Makes the events of the entries that the snapshot covers durable. Once the snapshot exists, a restart
-    /// no longer replays those entries, so it could not recreate their events.
+    /// Syncs the shard's event files, which must happen before a snapshot is written. A restart does not
+    /// replay the entries that a snapshot covers, so it could not recreate the events that they emitted.
     async fn sync_journal(&self) -> io::Result<()> {
         #[cfg(feature = "injected-bugs")]
         if engine::injected_bugs::is_active(engine::injected_bugs::Bug::PurgeBeforeJournal) {

@@ -36,7 +36,8 @@ pub struct ShardStats {
     /// Time from receiving a request's headers until its command is submitted to the shard, for requests
     /// received by this node.
     pub gateway_us: Histogram,
-    /// Time in [`RequestStage::Queue`]. Requests that are handled together all record the longest wait.
+    /// Time in [`RequestStage::Queue`]. When requests are handled together, the longest wait among them is
+    /// recorded for each.
     pub queue_us: Histogram,
     /// Time in [`RequestStage::Commit`].
     pub commit_us: Histogram,
@@ -154,8 +155,8 @@ impl ShardStats {
         self.active_state_machine_version.load(Ordering::Relaxed).max(1)
     }
 
-    /// Returns the newest state machine version that all members supported at this node's last attempt, as
-    /// leader, to upgrade the shard. Returns 0 if it made no attempt.
+    /// Before it upgrades the shard, a leader finds the newest state machine version that all members
+    /// support. Returns the last such version that this node recorded, or 0 if it has none.
     pub fn agreed_state_machine_version(&self) -> u16 {
         self.agreed_state_machine_version.load(Ordering::Relaxed)
     }

@@ -16,8 +16,8 @@ use crate::failover::leadership;
 use crate::replica::Replica;
 use crate::shard::clock::ClockReading;
 
-/// Maximum number of local queries in a shard's inbox. Answering this many queries delays a commit by about a
-/// millisecond. Further callers wait outside the inbox.
+/// Maximum number of local queries in a shard's inbox (its message queue). Answering this many queries delays
+/// a commit by about a millisecond. Further callers wait outside the inbox.
 pub(crate) const QUEUED_QUERIES_MAX: usize = 1_024;
 /// A replica stops answering queries while more than this many committed log entries are not applied.
 const LAG_ENTRIES_MAX: u64 = 256;
@@ -62,7 +62,7 @@ pub(crate) async fn run_queries<T: Send + 'static>(
     query_count: usize,
     queries: impl FnOnce(&Shard) -> T + Send + 'static,
 ) -> Option<T> {
-    // The queued closure owns the permits, so the limit also holds for callers that stop waiting.
+    // The closure stays in the inbox even if its caller stops waiting, so the closure must own the permits.
     let semaphore = Arc::clone(&replica.local_reads.queue_permits);
     let permits = semaphore.acquire_many_owned(u32::try_from(query_count).ok()?).await.ok()?;
     let read = replica.inbox.inspect(move |core| {

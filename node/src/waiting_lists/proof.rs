@@ -1,6 +1,6 @@
 //! Converts a shard's state of a lottery draw to the types of the `draw` crate.
 //!
-//! The running time of each function grows with the number of entries, so it must run on a blocking thread.
+//! Call these functions on a blocking thread, because their running time grows with the number of entries.
 
 use draw::{Entry, Manifest, Proof, Signature};
 use engine::waiting_lists::{DrawContents, DrawEntry, DrawPhase};

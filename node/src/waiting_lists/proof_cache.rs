@@ -31,8 +31,8 @@ const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Default)]
 pub(crate) struct ProofCache {
     documents: Mutex<ProofDocuments>,
-    /// Held while a proof is built, so that public requests for proofs use at most one thread and one copy of
-    /// a draw's entries.
+    /// Allows one build at a time. Anyone can request a proof, and each build takes a thread and a copy of
+    /// the draw's entries.
     build_lock: Arc<tokio::sync::Mutex<()>>,
     /// Held while a proof is fetched. It is separate from `build_lock`, because with a single lock two nodes
     /// that fetch from each other could deadlock.
@@ -47,7 +47,7 @@ pub(crate) struct ProofChunkRequest {
 
 impl Node {
     /// Returns the proof of `draw` as of its current phase, or `None` if the proof is not available yet. The
-    /// draw must have reached [`DrawPhase::Committed`].
+    /// draw must have reached [`DrawPhase::Committed`], in which its entries are final.
     pub async fn draw_proof(&self, shard: ShardId, draw: DrawView) -> Option<Bytes> {
         match self.replicas.get_serving(shard) {
             Some(replica) => self.remote_cache.proofs().get_or_build(&replica, draw).await,

@@ -15,7 +15,7 @@ pub(crate) struct WaitingListTaskReceiver {
 #[derive(Default)]
 pub(crate) struct WaitingListTaskPublisher {
     tasks: watch::Sender<Vec<WaitingListTask>>,
-    /// The `applied` argument of the latest call to `publish`.
+    /// The last applied log entry at the latest call to `publish`. `None` if this node was not the leader.
     published_log_id: Option<LogId>,
 }
 

@@ -55,8 +55,8 @@ pub(crate) struct WaitingListTaskRunner {
     fetch_stats: Arc<BeaconFetchStats>,
     /// Maximum number of draw entries whose results are recorded in one Raft command.
     draw_entries_per_command: usize,
-    /// Separate from `ranking_threads`, so that a commitment never waits for a ranking. A commitment must be
-    /// recorded before its beacon round is due.
+    /// Separate from `ranking_threads`, so that a ranking never delays a commitment. A commitment must be
+    /// recorded before the beacon publishes the draw's randomness.
     commitment_threads: Semaphore,
     ranking_threads: Semaphore,
 }
@@ -134,17 +134,17 @@ fn job_key(task: &WaitingListTask) -> JobKey {
     }
 }
 
-/// One run of a task. A method that returns `None` ends the run, and a task that is still pending gets a new
-/// job.
+/// One attempt to perform a pending shuffle or draw phase. The attempt ends when a method returns `None`. If
+/// the task is then still pending, the runner starts a new job for it.
 struct WaitingListJob<'a> {
     runner: &'a WaitingListTaskRunner,
     replica: &'a Replica,
     /// Held while an `AllocateDraw` command is in flight. Each of the shard's log entries then contains at
     /// most one such command, even if many draws end together.
     allocation_lock: &'a Mutex<()>,
-    /// Cancelled once the task is gone or this node no longer leads. Cancellation does not interrupt a
-    /// command in flight: a successful command removes the task before its reply arrives, and the job must
-    /// still log the reply.
+    /// Cancelled once the task is no longer pending or this node no longer leads. A job's own successful
+    /// command removes the task, which cancels the job before the reply arrives. The job therefore keeps
+    /// waiting for a command in flight, so that it can log the result.
     cancel_token: CancellationToken,
 }
 
@@ -162,7 +162,7 @@ impl WaitingListJob<'_> {
     }
 
     async fn shuffle_queue(&self, queue: WaitingListId, group: &GroupId) -> Option<()> {
-        // The random bits of a version 4 UUID come from the operating system's generator.
+        // The seed must be unpredictable. A version 4 UUID takes its random bits from the operating system.
         let seed = uuid::Uuid::new_v4().into_bytes();
         self.submit(WaitingListCommand::Shuffle { queue, seed }).await?;
         info!(%group, seed = hex::encode(seed), "shuffling the buyers who joined before the opening");
@@ -193,8 +193,8 @@ impl WaitingListJob<'_> {
         self.submit(WaitingListCommand::RevealDraw { draw: draw.id, signature }).await.map(drop)
     }
 
-    /// Waits until the draw's beacon round is due, and fetches its signature. Retries without a limit: the
-    /// round never changes, so the draw has no other way to continue.
+    /// Waits until the draw's beacon round is due, and fetches the round's signature. Retries forever,
+    /// because a draw cannot switch to another round.
     async fn wait_for_signature(&self, draw: &DrawView) -> Signature {
         let (WaitingListTaskRunner { beacon, fetch_stats, .. }, round) = (self.runner, draw.settings.beacon);
         while let wait_ms @ 1.. = round.due_at.since(self.now()).0 {

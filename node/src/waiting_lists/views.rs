@@ -1,6 +1,5 @@
 //! The state of a shard's queues, draws (lotteries) and waitlists, for metrics and statistics. There is one
-//! view per product group. The views are read from a replica in short steps, so that a large number of groups
-//! does not block the shard.
+//! view per product group (a product's variants). A read blocks the shard, so the views are read in steps.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -173,9 +172,8 @@ async fn refresh_views(replica: &Replica, cache: &ProductCache, shard_count: u16
     {
         return Some(());
     }
-    // The engine can list just the groups that have a queue, a draw or a waitlist, but it blocks the shard
-    // until the list is complete. So this shortcut is taken only if the previous update found few such
-    // groups.
+    // If the previous update found few views, read them all in one call. That call skips the groups without a
+    // queue, draw or waitlist, but it blocks the shard until it ends. Many views are therefore read in steps.
     let (views, groups_read) = if last_update.is_some() && published.borrow().len() <= GROUPS_PER_STEP {
         let mut views = replica.inbox.inspect(|core| core.engine().waiting_lists_views()).await?;
         views.sort_unstable_by(|one, other| one.group.cmp(&other.group));

@@ -28,7 +28,8 @@ impl WebhookEndpoint {
     /// Signs and posts `body`. The response body is ignored.
     ///
     /// # Errors
-    /// Fails unless the endpoint returns a 2xx status within `timeout`, even if it processed the request.
+    /// Fails unless the endpoint returns a 2xx status within `timeout`. The endpoint may have processed the
+    /// request despite an error.
     pub async fn post(
         &self,
         client: &Client,

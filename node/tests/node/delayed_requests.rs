@@ -29,8 +29,8 @@ async fn delayed_request_is_rejected_if_its_key_was_refused_meanwhile() {
     // Advance the shard's clock past the time of the refusal. The leader would now accept a new request with
     // the same idempotency key.
     put_products(&cluster.leader, 1..500).await;
-    // The leader rejects every request with this idempotency key that reached a node before the refusal. It
-    // does so even if the request's command differs, as it does here.
+    // The leader rejects any request that arrived before its idempotency key was refused, even one with a
+    // different command. Otherwise a late duplicate could succeed after the client saw the refusal.
     let result = router.request_delayed(SHARD, adjust_stock_op(-1), arrived_at.elapsed(), deadline).await;
     assert!(matches!(result, Err(SubmitError::Unavailable)), "{result:?}");
     cluster.stop().await;

@@ -26,8 +26,8 @@ async fn follower_that_is_shutting_down_still_votes_to_replace_dead_leader() {
         RaftTiming { election_min: 10 * TEST_TIMEOUT, election_max: 20 * TEST_TIMEOUT, ..RAFT_TIMING };
     for departing_index in [0, 1] {
         let cluster = Cluster::start_with_env(timing, |_, _| Env::real()).await;
-        // A follower denies its vote if its log is longer than the candidate's. Wait until all logs are
-        // equal. The last entry that a new cluster writes activates the newest state machine version.
+        // Wait until all logs are equal, because a follower denies its vote if its log is longer than the
+        // candidate's. A new cluster's logs stop growing once the newest state machine version is active.
         wait_until("the newest rules version is active on all nodes", async || {
             cluster.nodes().all(|node| {
                 shard_stats(node).active_state_machine_version() == engine::MAX_STATE_MACHINE_VERSION

@@ -288,8 +288,8 @@ async fn new_node_votes_only_once_it_has_every_event() {
     cluster.stop().await;
 }
 
-/// Under state machine version 1, a snapshot holds the events in an outbox. After an upgrade, the events must
-/// move to the journal.
+/// Under state machine version 1, events are stored in the outbox, which is part of the snapshot. After an
+/// upgrade, the events must move to the journal.
 #[tokio::test(flavor = "local")]
 async fn snapshot_of_state_machine_v1_imports_its_outbox() {
     let mut cluster = JournalCluster::start(1, |cluster| cluster.max_state_machine_version = 1).await;

@@ -4,12 +4,14 @@
 mod cluster;
 mod delayed_requests;
 mod fast_failover;
+// Payment test data, shared with the payment crate's tests.
 #[path = "../../../payment/tests/provider/fixtures.rs"]
 mod fixtures;
 mod journal;
 mod metrics;
 mod payment_saga;
 mod queues_and_draws;
+// A mock of the payment provider's HTTP server.
 #[allow(dead_code, reason = "the payment crate's tests use the rest")]
 #[path = "../../../payment/tests/provider/server.rs"]
 mod server;

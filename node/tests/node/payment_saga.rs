@@ -1,5 +1,5 @@
-//! Tests of the payment saga actor against a mock payment provider. They cover running tasks, reporting their
-//! results, leader changes and shutdown.
+//! Tests the payment saga actor against a mock payment provider. The actor runs a shard's payment tasks and
+//! reports their results to the shard. The tests also cover leader changes and shutdown.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

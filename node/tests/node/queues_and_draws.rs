@@ -46,8 +46,8 @@ impl BeaconRelay for TestRelay {
     }
 }
 
-/// Starts a cluster with three products. Node 1 decides only one buyer's draw entry per Raft command, which
-/// makes its draws slow enough for a test to interrupt.
+/// Starts a cluster with three products, each in its own product group. As leader, node 1 decides only one
+/// buyer's draw entry per Raft command, which makes its draws slow enough for a test to interrupt.
 async fn start_cluster(relays: Vec<Arc<dyn BeaconRelay>>) -> Cluster {
     let cluster = Cluster::start_with_env(RAFT_TIMING, |node, _| Env {
         beacon: Beacon { chain: test_beacon().chain(), relays: relays.clone() },
@@ -128,8 +128,8 @@ async fn open_and_enter_draw(node: &Node, group_number: usize, buyer_count: u16)
     });
     submit(node, WaitingListCommand::SetMode { group: group_id(group_number), mode, force: false }).await;
     let enter = |index: u16| {
-        // A ticket is an entry's public id. Little-endian makes the tickets sort differently from the order
-        // in which the buyers enter.
+        // A ticket is an entry's public id, and a draw's proof lists the entries by ticket. Little-endian
+        // bytes make that order differ from the order in which the buyers enter.
         let mut ticket = [0; 32];
         ticket[..2].copy_from_slice(&index.to_le_bytes());
         let (product, quantity) = (put_product_command(group_number).product, u32::from(1 + index % 2));

@@ -1,5 +1,6 @@
 //! Tests a rolling upgrade from state machine version 1 to 2. Old and new builds are simulated by configuring
-//! the highest version that each node supports. Error messages call this the "rules version".
+//! the highest version that each node supports. Error messages call the state machine version the "rules
+//! version".
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -143,8 +144,8 @@ async fn state_machine_upgrades_after_last_node_and_blocks_downgrade() {
     let mut cluster = UpgradeCluster::start().await;
     cluster.upgrade_node(2, 2).await;
     cluster.upgrade_node(1, 2).await;
-    // A node exits the process on a version that it does not support. Node 3 still runs in this process, so
-    // version 2 cannot be active yet.
+    // Node 3 supports only version 1, so version 2 must stay inactive. If version 2 became active, node 3
+    // would exit and end this test process.
     wait_until("node 1 leads again and has polled both peers", async || {
         cluster.reserve_unit().await;
         shard_stats(&cluster.nodes[&1]).agreed_state_machine_version() == 1

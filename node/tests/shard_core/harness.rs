@@ -30,12 +30,13 @@ pub(crate) struct ShardHarness {
     pub(crate) leader_term: LeaderTerm,
     pub(crate) proposed_batches: Vec<(u64, Batch)>,
     pub(crate) pending_leadership_checks: Vec<u64>,
-    /// One entry for each time that the core asked the leader for its clock reading.
+    /// One entry for each time that the core, as a follower, asked the leader for the leader's current time.
     pub(crate) time_polls: Vec<LeaderTerm>,
     /// The core's requests for more stock from other shards, each with its request number.
     pub(crate) unit_requests: Vec<(u64, LaneDemand)>,
     pub(crate) replies: BTreeMap<&'static str, LeaderReply>,
-    /// The number of events in each `PublishEvents` action, or `None` if the action carried no event list.
+    /// The number of events in each `PublishEvents` action. `None` if the core announced new events without
+    /// including them.
     pub(crate) published_event_counts: Vec<Option<usize>>,
     /// Recorded latencies as `(stage, microseconds, requests)`.
     pub(crate) stage_samples: Vec<(RequestStage, u64, usize)>,

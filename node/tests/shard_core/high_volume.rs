@@ -66,8 +66,8 @@ fn payment_is_admitted_while_the_reservation_wait_queue_is_full() {
     shard.commit_all();
     shard.put_product_with_payment("shoe", 2, PaymentMode::Provider);
     let reservation = shard.reserve_and_commit("ann", "ann", "hold");
-    // The first request claims the last unit. The others are parked: they wait in a bounded queue for the
-    // first request's outcome.
+    // The first request claims the last unit, but is not committed yet. The other requests wait for its
+    // outcome in a bounded queue, and fill that queue.
     for number in 0..=100_000 {
         shard.reserve("parked", &format!("buyer-{number}"), "hold");
     }

@@ -150,8 +150,8 @@ fn stock_bound_refuses_only_larger_requests_that_predate_the_unit_request() {
     answer_unit_request(&mut shard, stock_bound(0));
     assert!(is_sold_out(shard.replies.get("eve")) && !shard.replies.contains_key("fay"));
 
-    // Ann's request was refused above. A delayed duplicate of it must be rejected as superseded. It must not
-    // be refused as sold out just because this lane is short.
+    // Ann's request was refused above, so a delayed duplicate of it must get `Superseded` ("this request will
+    // never take effect"). The duplicate must not be refused as sold out just because this lane is short.
     let op = shard.reserve_op(&buyer_in_lane_0("ann"), "key", 2);
     let delayed = LeaderRequest { sent_at: START_TIME, ..shard.build_request(op) };
     shard.send(delayed, "ann delayed");

@@ -129,9 +129,9 @@ fn clock_correction_stops_without_quorum() {
     assert_eq!(shard.now(), before.after(DurationMillis(20_010)));
 }
 
-/// A batch's timestamp can be stale: if the leader had no quorum, a rejoining follower receives the batch
-/// long after it was proposed. The leader may then fail before it reports its current time, so a follower
-/// must not set its clock from the batch.
+/// A follower must not set its clock from a batch's timestamp, which can be stale. For example, a rejoining
+/// follower receives a batch long after a leader without a quorum proposed it. If that leader then failed
+/// before reporting its current time, the follower would keep the stale time.
 #[test]
 fn batch_timestamp_does_not_set_follower_time() {
     let mut leader = ShardHarness::leader_with_stock(1);

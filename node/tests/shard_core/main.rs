@@ -1,6 +1,6 @@
 //! Deterministic scenario tests of a shard's core (its decision logic, without I/O).
 //!
-//! The tests use two terms for what the leader does with a reservation request ("attempt"):
+//! Test names call a reservation request an "attempt". They use two terms for what the leader does with it:
 //! - It *parks* (holds back) a request that needs units which uncommitted requests have claimed.
 //! - It *fences* (rejects) a request that was sent before the leader refused the same idempotency key.
 

@@ -1,5 +1,5 @@
-//! Tests of the leader's admission control for payments. A slot is capacity reserved at the payment provider
-//! for one payment.
+//! Tests how a shard's leader limits new payments to what the payment provider can handle. The leader admits
+//! a payment only if it can take a slot, which reserves provider capacity for that payment.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};

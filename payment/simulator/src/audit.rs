@@ -119,7 +119,7 @@ pub struct AuditedKey {
     pub status: u16,
     /// Id of the first request that used the key.
     pub request: String,
-    /// Execution time in milliseconds since the Unix epoch.
+    /// The time at which the request ran, in milliseconds since the Unix epoch.
     pub at: i64,
 }
 

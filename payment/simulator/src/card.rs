@@ -46,7 +46,7 @@ pub(crate) struct TestCard {
 }
 
 impl TestCard {
-    /// Looks up a card by a name such as `pm_card_visa`.
+    /// Looks up a card by an id such as `pm_card_visa`.
     pub(crate) fn by_payment_method_id(name: &str) -> Option<&'static TestCard> {
         CARDS.iter().find(|card| card.payment_method_id == name)
     }
@@ -71,7 +71,7 @@ pub(crate) struct PaymentMethod {
     pub(crate) id: String,
     pub(crate) serial: u64,
     pub(crate) created: i64,
-    /// Name of the underlying test card (`pm_card_…`).
+    /// The [`TestCard::payment_method_id`] of the underlying test card.
     pub(crate) card: String,
     pub(crate) exp_month: i64,
     pub(crate) exp_year: i64,

@@ -1,5 +1,5 @@
-//! The core of the Stripe simulator. It holds the state of all accounts behind one lock, the clock, and the
-//! ledger (the simulator's write-ahead log).
+//! The core of the Stripe simulator. It holds the clock, the ledger (the simulator's write-ahead log) and the
+//! state of all accounts. One lock guards that state.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

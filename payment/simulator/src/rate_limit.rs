@@ -42,7 +42,7 @@ impl TokenBucket {
     }
 }
 
-/// The token buckets of all accounts. Their number is bounded by the number of accounts and routes.
+/// The token buckets of all accounts. None is ever evicted, because there are few accounts and routes.
 #[derive(Debug)]
 pub(crate) struct RateLimiter {
     rates: ApiRateLimits,

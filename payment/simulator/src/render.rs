@@ -388,7 +388,8 @@ pub(crate) fn customer(customer: &Customer) -> Value {
     })
 }
 
-/// Renders a webhook endpoint. Callers include the signing secret only after creating or rolling it.
+/// Renders a webhook endpoint. Callers include the signing secret only when it has just been created or
+/// rotated.
 pub(crate) fn webhook_endpoint(endpoint: &WebhookEndpoint, should_include_secret: bool) -> Value {
     if endpoint.deleted {
         return json!({ "id": endpoint.id, "object": "webhook_endpoint", "deleted": true });

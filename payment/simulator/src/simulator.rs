@@ -1,4 +1,4 @@
-//! Starts and stops the payment provider simulator. It persists its state in a write-ahead log, the ledger.
+//! Starts and stops the Stripe simulator. The simulator stores its state in a write-ahead log (the ledger).
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,9 +1,9 @@
 //! Supported Stripe API versions and their differences.
 //!
-//! The simulator supports versions from 2025-03-31.basil on. For the simulated endpoints, these differ only
-//! in how a payment intent specifies its payment method types. Earlier versions also created a refund when an
-//! authorization was canceled, which is not simulated. The sources are Stripe's API changelog and the
-//! changelog of Stripe's Node client.
+//! The simulator supports versions from 2025-03-31.basil on. For the simulated endpoints, these versions
+//! differ only in how a payment intent specifies its payment method types. In earlier versions, Stripe also
+//! created a refund when an authorization was canceled. The simulator never does that. The sources are
+//! Stripe's API changelog and the changelog of Stripe's Node client.
 
 use crate::object::ApiError;
 

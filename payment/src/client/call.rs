@@ -1,8 +1,9 @@
 //! Builds requests to the payment provider (Stripe). Each write is built from a [`PaymentTask`], which comes
 //! from the replicated state, so every node builds the same request.
 //!
-//! The provider stores a failure under the request's idempotency key, so a retry then needs a new key. The
-//! `exhausted_keys` parameter of each write counts the keys that were used up in this way.
+//! If a write fails, the provider can store the failure under the request's idempotency key. A retry then
+//! needs a new key. The `exhausted_keys` parameter of each write counts the keys that were used up in this
+//! way.
 
 use std::fmt::Display;
 
@@ -16,13 +17,13 @@ use super::form::{FormEncoder, escape_path_segment};
 
 /// Version of the request bodies in this module, stored in the metadata of each new intent.
 ///
-/// The provider binds an idempotency key to the first body sent with it. If a key was used with an older
-/// version, the provider refuses the newer body. The payment saga then fetches the intent or refund, and
-/// continues with a new key.
+/// The provider binds an idempotency key to the first body sent with it. After an upgrade, it may therefore
+/// refuse a retry whose body has a newer version. The caller then fetches the intent or refund, and continues
+/// with a new key.
 pub const REQUEST_BODY_VERSION: u16 = 3;
 
-/// The body version for tasks without [`PaymentTask::intent_options`]. Such tasks belong to payments that
-/// were in flight during an upgrade.
+/// The body version for tasks without [`PaymentTask::intent_options`]. Those tasks belong to payments that
+/// started under version 1 of the shard's state machine.
 const BODY_VERSION_WITHOUT_OPTIONS: u16 = 2;
 
 /// The events that announce a change to a captured payment's refunds or disputes.
@@ -159,8 +160,8 @@ impl ProviderCall {
 
     /// Refunds the remaining amount of an intent that was captured but has no order.
     ///
-    /// `earlier_refund_count` counts the intent's existing refunds, which failed or were partial. The count makes
-    /// the idempotency key unique to this refund and is the same on every node.
+    /// `earlier_refund_count` counts the intent's existing refunds, which failed or were partial. The count
+    /// makes the idempotency key unique to this refund and is the same on every node.
     pub fn create_compensating_refund(
         task: &PaymentTask,
         intent: &IntentId,

@@ -13,9 +13,9 @@ use super::response;
 use super::transport::Transport;
 use crate::config::{Accounts, BaseUrl, Config, Timeouts};
 
-/// The Stripe API version sent with every request. Versions up to 2026-08-26.dahlia accept the bodies of
-/// [`ProviderCall`] unchanged. From 2026-09-30.endive on, payment intents reject `payment_method_types`, so
-/// those bodies must change before an upgrade to that version.
+/// The Stripe API version sent with every request. Before upgrading to 2026-09-30.endive or later, change the
+/// request bodies of [`ProviderCall`]: those versions reject `payment_method_types` on payment intents.
+/// Versions up to 2026-08-26.dahlia accept the current bodies.
 pub const API_VERSION: &str = "2025-09-30.clover";
 
 const USER_AGENT_VALUE: &str = concat!("flashsale/", env!("CARGO_PKG_VERSION"));

@@ -192,7 +192,8 @@ fn check_key_prefixes(account: &Account) -> Result<(), AccountsError> {
     Ok(())
 }
 
-/// Rejects duplicate secret keys. Two names for one account would allow twice its rate limit.
+/// Rejects duplicate secret keys. Each name has its own rate limit, so two names for one account would let a
+/// node call it at twice the allowed rate.
 fn check_unique_secret_keys(accounts: &BTreeMap<AccountName, Account>) -> Result<(), AccountsError> {
     let mut names: BTreeMap<&str, &AccountName> = BTreeMap::new();
     for (name, account) in accounts {

@@ -36,8 +36,8 @@ pub struct Config {
 
 /// Timeouts by kind of request.
 ///
-/// A request that times out has an unknown result and is retried with the same idempotency key, so a short
-/// timeout costs a retry but never correctness. Stripe may take up to 80 seconds to respond.
+/// Stripe may take up to 80 seconds to respond, but a shorter timeout is safe. A request that times out is
+/// retried with the same idempotency key, so it cannot take effect twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeouts {
     pub connect: Duration,

@@ -196,8 +196,8 @@ pub struct AdmissionControl {
 }
 
 impl AdmissionControl {
-    /// Admits a payment if its intent can be created and confirmed by `deadline`, after all queued and
-    /// previously admitted payments.
+    /// Admits a payment if its payment intent can be created and confirmed by `deadline`. The estimate
+    /// assumes that all queued and previously admitted payments go first.
     ///
     /// An admitted payment counts against later admissions until it joins the call queue,
     /// [`AdmissionControl::release`] is called, or five seconds have passed.

@@ -10,8 +10,8 @@ use super::endpoint_queues::QueueKey;
 /// go unused during the commit.
 const START_LEAD_TIME_SECS: f64 = 2.0;
 
-/// Payments waiting to start. A payment's time limit runs from its start, so a payment starts only when its
-/// first provider call is about to get a rate limit permit.
+/// Payments waiting to start. A payment starts only when its first provider call is about to get a rate limit
+/// permit. Starting earlier would spend the payment's time limit on waiting.
 #[derive(Debug)]
 pub(super) struct StartQueue<W> {
     waiters: BTreeMap<QueueKey, W>,
@@ -45,8 +45,8 @@ impl<W> StartQueue<W> {
         self.started_payments.pop();
     }
 
-    /// Returns the next waiter that may start at `now`. `queued_create_count` is the number of queued calls that
-    /// create a payment intent, and `rate` is how many of those calls are sent per second.
+    /// Returns the next waiter that may start at `now`. `queued_create_count` is the number of queued calls
+    /// that create a payment intent, and `rate` is how many of those calls are sent per second.
     pub(super) fn grant(&mut self, now: Duration, queued_create_count: usize, rate: f64) -> Option<W> {
         let backlog = f64::from(
             u32::try_from(queued_create_count + self.started_payments.count(now)).unwrap_or(u32::MAX),
@@ -66,13 +66,13 @@ impl<W> StartQueue<W> {
     }
 }
 
-/// Maximum time that a payment stays in [`ExpectedArrivals`]. By then, the payment's Raft proposal has
-/// committed or timed out, so the payment is no longer expected.
+/// Maximum time that a payment stays in [`ExpectedArrivals`]. A payment joins its queue once its Raft
+/// proposal commits. After this time, the proposal has committed or timed out, so the wait is over.
 const ARRIVAL_TTL: Duration = Duration::from_secs(5);
 
-/// Payments on their way to a queue, stored as timestamps, oldest first. An admitted payment is on its way to
-/// the start queue, and a started payment is on its way to the queue of create calls. If these payments were
-/// not counted, every payment in a burst would see an empty queue.
+/// Payments on their way to a queue, stored as timestamps, oldest first. They count towards that queue's
+/// length, because otherwise every payment in a burst would see an empty queue. An admitted payment is on its
+/// way to the start queue. A started payment is on its way to the queue of calls that create intents.
 #[derive(Debug, Default)]
 pub(super) struct ExpectedArrivals(VecDeque<Duration>);
 

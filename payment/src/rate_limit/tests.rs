@@ -46,9 +46,9 @@ type PermitLog = Arc<Mutex<BTreeMap<(AccountName, Endpoint), Vec<Duration>>>>;
 /// Period in which an authorization can be captured.
 const CAPTURE_WINDOW: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
-/// Acquires the permits for one order, with the deadlines that the payment saga uses, and logs when each was
-/// granted. Panics if a permit is late. The create and confirm calls are due at the end of `PAYMENT_WINDOW`
-/// or at `release_by` (when the reserved stock is released), whichever is earlier.
+/// Acquires the permits for one order's provider calls, and logs when each was granted. Panics if a permit is
+/// late. As in production, the create and confirm calls are due at the end of `PAYMENT_WINDOW` or at
+/// `release_by` (when the reserved stock is released), whichever is earlier.
 async fn acquire_order_permits(
     limiter: Arc<CallRateLimiter>,
     log: PermitLog,

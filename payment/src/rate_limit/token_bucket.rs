@@ -3,14 +3,16 @@
 
 use std::time::Duration;
 
-/// Fraction of the configured rate limit that the bucket uses. The other 2% leaves room for `CATCH_UP_MAX`.
+/// Fraction of the configured rate limit that the bucket uses. The other 2% is a margin for catching up after
+/// a token is taken late (see `CATCH_UP_MAX`).
 const UTILIZATION: f64 = 0.98;
 /// A token may be taken up to this late without delaying the next token. Catching up adds at most 2% to the
 /// tokens in any one second.
 const CATCH_UP_MAX: Duration = Duration::from_millis(20);
 /// Factor applied to the rate after a 429 response.
 const DECREASE_FACTOR: f64 = 0.5;
-/// Lowest rate, as a fraction of the maximum. Some calls must go through to detect recovery.
+/// Lowest rate, as a fraction of the maximum. It is above zero, so that some calls still go through and show
+/// when the provider has recovered.
 const MIN_RATE_FRACTION: f64 = 1.0 / 32.0;
 /// Fraction of the maximum rate that is regained per second without a 429.
 const RECOVERY_PER_SECOND: f64 = 0.05;

@@ -62,8 +62,9 @@ impl Comparison {
         verified.into_iter().for_each(|difference| self.report.push(difference));
     }
 
-    /// Reports each unmatched order as a missing charge. These differences need no confirmation. The orders
-    /// were read before the intents were listed, so the list should have contained their intents.
+    /// Reports a missing charge for each order whose intent was expected but not listed. These differences
+    /// need no confirmation with fresh data: the orders were read first, so their intents already existed
+    /// when the listing began.
     pub(super) fn finish(mut self) -> ReconciliationReport {
         for paid_order in std::mem::take(&mut self.unmatched_orders).into_values() {
             if paid_order.is_in_period && paid_order.capture != CaptureState::Failed {

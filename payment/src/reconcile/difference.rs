@@ -65,7 +65,7 @@ pub struct ReconciliationReport {
     pub unlisted_difference_count: u64,
     /// Number of orders compared.
     pub order_count: u64,
-    /// Number of the provider's listed intents that were created by flashsale.
+    /// Number of payment intents at the provider that flashsale created.
     pub intent_count: u64,
     /// Number of intents that other software created with the same accounts.
     pub foreign_intent_count: u64,

@@ -16,9 +16,9 @@ const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
 /// Sanity limit on the number of refunds of one intent.
 const REFUNDS_PER_INTENT_MAX: usize = 1_000;
 
-/// Selects, by creation time in Unix seconds, the payment intents that reconciliation compares with the
-/// orders. The range must cover the intent of every such order. An intent can be created minutes before its
-/// order.
+/// A range of creation times, in Unix seconds. Reconciliation compares the payment intents created in this
+/// range with the shop's orders. The range must start early enough to include the intent of every compared
+/// order, because an intent can be created minutes before its order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReconcilePeriod {
     /// Start of the range, inclusive.

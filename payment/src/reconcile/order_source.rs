@@ -18,9 +18,8 @@ pub enum ReservationProgress {
     Sold(PaidOrder),
 }
 
-/// Source of flashsale's current state. Reconciliation lists the orders before it reads the provider's
-/// payment intents, so the list may be outdated. It therefore checks each suspected difference against this
-/// source.
+/// Provides flashsale's current state, so that reconciliation can recheck each suspected difference. The
+/// recheck is needed because an order may change after it is listed and before its payment intent is read.
 pub trait OrderSource {
     type Error;
 
@@ -64,7 +63,7 @@ pub struct PaidOrder {
     pub capture: CaptureState,
     /// Refunded amount, in minor units.
     pub refunded_amount: u64,
-    /// Whether the payment intent is known to have been created within the period being reconciled. An order
-    /// from early in the period may have an intent from before the period.
+    /// Whether the payment intent is known to have been created within the period being reconciled. An intent
+    /// is created before its order, so an order from the start of the period may have an intent outside it.
     pub is_in_period: bool,
 }

@@ -1,5 +1,5 @@
-//! Compares the cluster's paid orders with the ledger (payment intents and refunds) of each account at the
-//! payment provider.
+//! Compares the cluster's paid orders with the ledger of each merchant account at the payment provider. A
+//! ledger consists of the account's payment intents and refunds.
 
 use engine::types::text::IntentId;
 
@@ -84,9 +84,8 @@ impl<S: OrderSource> DifferenceVerifier<'_, S> {
         }
     }
 
-    /// Verifies an intent that has funds but no matching order. Queries the cluster first and fetches the
-    /// intent second, so that any cancellation or refund that the cluster has finished also shows in the
-    /// intent.
+    /// Verifies an intent that has funds but no matching order. The intent is fetched after the cluster is
+    /// queried, so the intent reflects every cancellation or refund that the cluster reported as finished.
     async fn verify_orphan(
         &self,
         orphan: OrphanIntent,

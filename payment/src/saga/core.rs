@@ -1,6 +1,6 @@
 //! The decision logic of the payment saga, without I/O. A shard's replicated state lists the work that is due
-//! at the payment provider, as [`PaymentTask`]s. This module runs each task and reports its result to the
-//! Raft log.
+//! at the payment provider, as [`PaymentTask`]s. This module runs each task, and records the result in the
+//! shard's Raft log as a [`PaymentTaskReport`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -42,10 +42,11 @@ impl OperationId {
 /// A side effect that [`SagaCore`] asks its caller to perform.
 #[derive(Debug)]
 pub enum SagaAction {
-    /// Wait until this provider account's rate limiter lets a payment with this deadline start. Then call
-    /// [`SagaCore::on_start_permit`].
+    /// Wait until the provider account's rate limiter allows a new payment, then call
+    /// [`SagaCore::on_start_permit`]. The last field is the payment's deadline.
     AwaitStart(OperationId, AccountName, UnixMillis),
-    /// Send this call, prioritized by its deadline, then call [`SagaCore::on_call_outcome`].
+    /// Send this call, then call [`SagaCore::on_call_outcome`]. The last field is the call's deadline, which
+    /// sets its priority.
     Call(OperationId, Box<ProviderCall>, UnixMillis),
     /// Record this report in the Raft log, then call [`SagaCore::on_report_result`].
     Report(OperationId, PaymentTaskReport),
@@ -188,7 +189,7 @@ impl SagaCore {
         std::mem::take(&mut self.actions)
     }
 
-    /// Returns the number of tasks, excluding those that [`SagaCore::recheck_count`] counts.
+    /// Returns the number of tasks, excluding those that only recheck a succeeded refund.
     pub fn task_count(&self) -> usize {
         self.entries.task_count()
     }

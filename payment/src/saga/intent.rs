@@ -51,7 +51,7 @@ pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, is_fetch: bool, intent
     }
 }
 
-/// Handles a step that the provider refused.
+/// Handles a call that the provider refused with the error `code`.
 pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> TaskDecision {
     match handler.task.step {
         PaymentTaskStep::Create { .. } => {
@@ -153,8 +153,9 @@ fn on_intent_while_authorizing(
     TaskDecision::Report(vec![result])
 }
 
-/// Returns whether an intent without a payment method is unconfirmed rather than declined. When the buyer
-/// pays with a confirmation token, the intent has no payment method until it is confirmed.
+/// Returns whether an intent that requires a payment method is still unconfirmed. That status usually means a
+/// decline. But if the buyer pays with a confirmation token, the intent also has that status until it is
+/// confirmed.
 fn is_unconfirmed(handler: &OutcomeHandler<'_>, intent: &Intent) -> bool {
     let has_failed_request =
         handler.progress.refusal.as_ref().is_some_and(|refusal| refusal.is_request_failure);

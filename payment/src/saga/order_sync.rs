@@ -42,9 +42,9 @@ pub(super) fn on_disputes(handler: &mut OutcomeHandler<'_>, disputes: &[Dispute]
     TaskDecision::Report(vec![ProviderResult::Synced(Box::new(payment))])
 }
 
-/// Handles an API key that lacks the permission to list disputes. Refunds must still be recorded, or the
-/// merchant would ship a refunded order. If the charge is not disputed, the payment is therefore reported
-/// with no disputes. If it is disputed, the reads are retried until the key has the permission.
+/// Handles an API key that lacks the permission to list disputes. If the charge is not disputed, the payment
+/// is still reported, so that the merchant learns of any refund and does not ship a refunded order. If the
+/// charge is disputed, the reads are retried until the key has the permission.
 pub(super) fn on_disputes_forbidden(handler: &mut OutcomeHandler<'_>) -> TaskDecision {
     handler.alarms.push(AlarmCause::Misconfigured("the key may not read disputes"));
     if handler.progress.is_disputed {

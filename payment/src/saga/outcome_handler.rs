@@ -31,8 +31,9 @@ impl OutcomeHandler<'_> {
         TaskDecision::Retry(retry.after)
     }
 
-    /// Handles an unusable idempotency key by moving on to the next key. Unless the write creates the intent,
-    /// the object is fetched first, to see whether the write took effect.
+    /// Handles an idempotency key that can no longer succeed, by switching to a new key. The earlier write
+    /// may have taken effect, so the object is fetched first. The exception is a write that creates the
+    /// intent, which is simply retried.
     pub(super) fn on_key_exhausted(&mut self, is_fetch: bool, status: u16) -> TaskDecision {
         if status < 500 {
             self.alarms.push(AlarmCause::Refused("idempotency_error".to_owned()));
@@ -49,8 +50,8 @@ impl OutcomeHandler<'_> {
         TaskDecision::Continue
     }
 
-    /// Handles a refused read of an object that is known to exist. The API key may be wrong, so the refusal
-    /// says nothing about the payment.
+    /// Handles a refused fetch by raising an alarm and retrying. The object is known to exist, so the refusal
+    /// suggests a wrong API key and says nothing about the payment.
     pub(super) fn on_fetch_refused(&mut self, code: &str) -> TaskDecision {
         self.alarms.push(AlarmCause::Refused(code.to_owned()));
         self.progress.invalidate_fetch();

@@ -1,5 +1,5 @@
-//! The phases of a payment. They label the metric that reports the age of pending payment provider
-//! operations.
+//! The phases of a payment. A metric reports how long payment provider operations have been pending, and uses
+//! the phase as a label.
 
 use engine::UnixMillis;
 use engine::types::saga::{PaymentTask, PaymentTaskStep};

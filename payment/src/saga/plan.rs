@@ -21,16 +21,16 @@ pub(super) enum NextStep {
     PollLater,
 }
 
-/// Returns the next step. The body of a POST request depends only on `task`. `progress` selects which request
-/// is sent and which idempotency key it uses.
+/// Returns the next step. `progress` selects which request is sent and which idempotency key it uses. It
+/// never affects the body of a POST request, so a retry sends the same body.
 pub(super) fn next_step(task: &PaymentTask, progress: &TaskProgress, now: UnixMillis) -> NextStep {
     let (is_overdue, exhausted_key_count) = (now >= task.deadline, progress.exhausted_key_count);
     match &task.step {
         // The shard abandons a payment at its deadline, so starting an overdue payment is pointless.
         PaymentTaskStep::Start if is_overdue => NextStep::PollLater,
         PaymentTaskStep::Start => NextStep::AwaitStart,
-        // A retry could create a second intent, because the provider may have forgotten the idempotency key.
-        // Rejecting the payment is safe, because no intent has been confirmed yet.
+        // Reject the payment: the provider may have forgotten the idempotency key, so a retry could create a
+        // second intent. Rejecting is safe, because no intent has been confirmed yet.
         PaymentTaskStep::Create { .. } if keys_may_have_expired(task, now) => {
             NextStep::Report(ProviderResult::Rejected(sanitize::sanitize_decline_code("try_too_old")))
         }
@@ -69,8 +69,8 @@ pub(super) fn next_step(task: &PaymentTask, progress: &TaskProgress, now: UnixMi
         | PaymentTaskStep::Recheck { provider_refund, .. } => {
             NextStep::Call(ProviderCall::get_refund(&task.account, provider_refund))
         }
-        // Always list the refunds first, because the idempotency key of a new refund depends on how many
-        // refunds exist.
+        // `Compensate` refunds a captured payment that has no order. List the existing refunds first, because
+        // their number is part of the new refund's idempotency key.
         PaymentTaskStep::Compensate { intent, provider_refund: None }
             if progress.fetch_state != FetchState::Fresh =>
         {

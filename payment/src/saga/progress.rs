@@ -8,8 +8,8 @@ use engine::{DurationMillis, UnixMillis};
 
 use crate::client::Refund;
 
-/// The age of a step from which its idempotency keys may have expired at the provider. The provider keeps
-/// keys for 24 hours. The one-hour margin covers clock skew and delayed requests.
+/// Once a step is this old, its idempotency keys may have expired at the provider. The provider keeps keys
+/// for 24 hours. The one-hour margin covers clock skew and delayed requests.
 const KEY_REUSE_AGE_MAX: DurationMillis = DurationMillis::from_secs(23 * 3_600);
 
 /// Whether the task must fetch (read) the payment intent or its refunds from the provider before the next
@@ -19,13 +19,13 @@ pub(super) enum FetchState {
     /// Fetch only if the idempotency keys may have expired.
     #[default]
     AsNeeded,
-    /// Fetch first, for example to learn whether a write took effect after the provider refused it or failed.
+    /// Fetch first, for example to learn whether a write took effect although the provider returned an error.
     Required,
     /// A fetch has just finished and showed that the write is still needed.
     Fresh,
     /// List all refunds of the intent next.
     ListRefunds,
-    /// At least one listed refund has not failed. Get the intent next, to learn the captured amount.
+    /// Get the intent next, to compare its captured amount with the listed refunds that have not failed.
     GetIntent,
     /// List the disputes of the intent next.
     ListDisputes,
@@ -45,12 +45,12 @@ pub(super) struct StepRefusal {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct TaskProgress {
-    /// Number of this step's idempotency keys to skip. The provider has stored a failure under each of them,
-    /// and would only replay that failure.
+    /// Number of this step's idempotency keys to skip. A step takes a new key when the provider has stored a
+    /// failure under the current key, because a retry with that key would only replay the failure.
     pub(super) exhausted_key_count: u32,
     /// Number of consecutive failures.
     pub(super) failure_count: u32,
-    /// Whether to back off before the next write, even if the fetched state allows it.
+    /// Whether to back off before the next write, even if a fetch has just shown that the write is needed.
     pub(super) must_back_off: bool,
     /// Number of times that the task has polled the provider since the provider's last webhook event.
     pub(super) poll_count: u32,
@@ -68,9 +68,9 @@ pub(super) struct TaskProgress {
 }
 
 impl TaskProgress {
-    /// Returns whether the task must fetch before its next write. After `KEY_REUSE_AGE_MAX`, every write
-    /// needs a fetch. The provider may have forgotten the idempotency key, and would then execute a retried
-    /// write a second time.
+    /// Returns whether the task must fetch before its next write. Once the step is older than
+    /// `KEY_REUSE_AGE_MAX`, every write needs a fetch. The provider may have forgotten the idempotency key,
+    /// and would then execute a retried write a second time.
     pub(super) fn must_fetch(&self, task: &PaymentTask, now: UnixMillis) -> bool {
         match self.fetch_state {
             FetchState::Required

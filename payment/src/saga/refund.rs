@@ -12,8 +12,8 @@ use crate::client::{Intent, IntentStatus, Page, Refund, RefundState};
 
 /// Sanity limit on the number of refunds of one intent.
 const REFUNDS_MAX: usize = 1_000;
-/// The provider's error code for an unknown intent. It suggests a wrong API key and says nothing about the
-/// refund.
+/// The provider's error code for an unknown intent. The likely cause is a wrong API key, so this error does
+/// not mark the refund as failed.
 const RESOURCE_MISSING_CODE: &str = "resource_missing";
 const ALREADY_REFUNDED_CODE: &str = "charge_already_refunded";
 /// flashsale's own failure code: a compensating refund succeeded, but the intent's refunds still add up to
@@ -41,8 +41,8 @@ pub(super) fn on_refund(handler: &mut OutcomeHandler<'_>, refund: &Refund) -> Ta
     }
 }
 
-/// Handles a succeeded refund of less than the price. Only the other refunds and the intent show whether the
-/// whole captured amount has been returned.
+/// Handles a compensation refund that succeeded but is less than the price. The refund is recorded first. The
+/// intent's other refunds are then listed, to learn whether the whole captured amount has been returned.
 fn on_partial_refund(handler: &mut OutcomeHandler<'_>, is_recorded: bool, refund: &Refund) -> TaskDecision {
     if is_recheck(&handler.task.step) {
         return TaskDecision::PollLater;
@@ -97,7 +97,7 @@ fn final_result(
     }
 }
 
-/// Returns whether this step only polls a succeeded refund, in case the bank returns it.
+/// Returns whether this step only polls a succeeded refund, which the buyer's bank can still reject.
 fn is_recheck(step: &PaymentTaskStep) -> bool {
     matches!(step, PaymentTaskStep::Recheck { .. })
 }
@@ -135,8 +135,8 @@ pub(super) fn on_refund_page(handler: &mut OutcomeHandler<'_>, page: Page<Refund
     }
 }
 
-/// Continues a compensation once all refunds are listed. If any has succeeded or may still succeed, fetches
-/// the intent to learn the captured amount.
+/// Continues a compensation once all refunds are listed. If any refund has succeeded or may still succeed,
+/// fetches the intent, so that the refunds can be compared with the captured amount.
 fn check_compensation(handler: &mut OutcomeHandler<'_>, is_recorded: bool) -> TaskDecision {
     if handler.progress.listed_refunds.iter().any(Refund::has_not_failed) {
         handler.progress.fetch_state = FetchState::GetIntent;
@@ -202,8 +202,8 @@ fn find_operator_refund(handler: &mut OutcomeHandler<'_>, id: RefundId) -> TaskD
     TaskDecision::Report(vec![ProviderResult::RefundFailed(id, refusal.code)])
 }
 
-/// Returns the amount that is left to refund, if the operator asked to refund everything that remains and the
-/// provider has less left than the task's amount.
+/// Returns a smaller amount for a "refund all that remains" request, if the provider's refunds show that less
+/// remains than the task expected.
 fn reduced_amount(handler: &OutcomeHandler<'_>) -> Option<u64> {
     let PaymentTaskStep::Refund { amount, remainder_of: Some(captured), .. } = handler.task.step else {
         return None;
@@ -227,8 +227,8 @@ pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> TaskDe
         handler.alarms.push(AlarmCause::Refused(code.to_owned()));
     }
     if !is_recorded {
-        // The provider stores the refusal under this idempotency key. List the refunds, then use the next key
-        // if a refund is still needed.
+        // The provider would replay this refusal for the same idempotency key, so switch to the next key.
+        // List the refunds first, to check that a refund is still needed.
         handler.progress.exhausted_key_count = handler.progress.exhausted_key_count.saturating_add(1);
         handler.progress.require_fetch();
     }

@@ -15,8 +15,8 @@ pub enum ReportStatus {
     Stale,
 }
 
-/// The error for a report that is not known to be in the log. The saga retries the write for as long as the
-/// payment task exists.
+/// A report was not written to the log, or it is unknown whether it was. The saga retries the write for as
+/// long as the payment task exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReportError {
     /// The report is not in the log: this node does not lead the shard or cannot accept proposals now.

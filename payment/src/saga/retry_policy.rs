@@ -59,8 +59,8 @@ impl RetryPolicy {
     /// Returns the backoff after `failure_count` consecutive failures, counted from 1.
     pub(super) fn backoff(&self, task: &PaymentTask, failure_count: u32) -> DurationMillis {
         let cap = match task.step {
-            // A poll without a deadline follows a webhook event for a finished payment, so no buyer is
-            // waiting.
+            // No buyer is waiting for a poll that has no deadline. Such a poll only checks a payment that had
+            // already finished when a webhook event arrived.
             PaymentTaskStep::Poll { .. } if task.deadline == UnixMillis::NEVER => self.settlement_backoff_max,
             PaymentTaskStep::Start
             | PaymentTaskStep::Create { .. }
@@ -74,7 +74,7 @@ impl RetryPolicy {
         exponential_delay(self.initial_backoff, failure_count.saturating_sub(1), cap)
     }
 
-    /// Returns the interval before the next poll, given the number of earlier `poll_count`.
+    /// Returns the interval before the next poll, after `poll_count` earlier polls.
     pub(super) fn poll_interval(&self, task: &PaymentTask, poll_count: u32) -> DurationMillis {
         let cap = match task.step {
             PaymentTaskStep::Recheck { .. } => return self.refund_recheck_interval,

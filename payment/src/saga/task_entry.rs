@@ -2,7 +2,7 @@
 //! are reported to its shard through the Raft log.
 //!
 //! A webhook event from the provider makes the task fetch (read) the current state of its payment intent or
-//! refund. A fetch covers the events that arrived before it started.
+//! refund. A fetch covers an event if it started after that event arrived.
 
 use std::collections::VecDeque;
 
@@ -14,12 +14,13 @@ use super::progress::TaskProgress;
 use super::report_writer::ReportStatus;
 use crate::client::{Endpoint, ProviderCall};
 
-/// What a task is currently waiting for. `sequence` identifies the operation, to detect stale results.
+/// What a task is currently waiting for. `sequence` numbers the awaited operation, so that a late result of
+/// an earlier operation can be ignored.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum TaskState {
     /// The task sleeps until this time.
     Waiting(UnixMillis),
-    /// The task waits for permission to start the payment.
+    /// The task waits until the rate limiter allows the payment to start.
     AwaitingStart { sequence: u64 },
     /// The task waits for the response to a provider call.
     Calling { sequence: u64, endpoint: Endpoint },
@@ -80,9 +81,9 @@ impl TaskEntry {
         is_new
     }
 
-    /// Notes that `call` is being sent. A fetch can take several reads, and the first determines which
-    /// webhook events it covers. A write (a call with an idempotency key) covers no events, because the
-    /// provider may replay an old response for that key.
+    /// Notes that `call` is being sent. A fetch can take several reads, and the first read determines which
+    /// webhook events the fetch covers. A write (a call with an idempotency key) covers no events, because
+    /// the provider may replay an old response for that key.
     pub(super) fn on_call(&mut self, call: &ProviderCall, now: UnixMillis) {
         if call.idempotency_key().is_none() {
             self.progress.last_read_at = now;
@@ -129,8 +130,8 @@ impl TaskEntry {
         identity(&self.task) == identity(task) && self.task.step == task.step
     }
 
-    /// Returns the authorization deadline if the intent still needs a final read after that deadline. The
-    /// buyer may finish 3-D Secure between the last regular poll and the deadline.
+    /// Returns the authorization deadline if the intent still needs a final read after that deadline. That
+    /// read is needed because the buyer may finish 3-D Secure between the last regular poll and the deadline.
     pub(super) fn final_check_at(&self) -> Option<UnixMillis> {
         let is_authorizing =
             matches!(self.task.step, PaymentTaskStep::Confirm { .. } | PaymentTaskStep::Poll { .. });

@@ -9,8 +9,9 @@ use engine::{OrderId, RefundId, ReservationId, ShardId, UnixMillis};
 use super::phase::PaymentPhase;
 use super::task_entry::TaskEntry;
 
-/// Identifies a job, which runs as a series of tasks. A reservation can have several jobs at once. For
-/// example, a declined payment attempt is cancelled while the next attempt runs.
+/// Identifies a job: one payment attempt, refund or order sync. A job runs as a series of tasks. A
+/// reservation can have several jobs at once. For example, a declined payment attempt is cancelled while the
+/// next attempt runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct JobId {
     pub(super) shard: ShardId,
@@ -105,7 +106,8 @@ impl TaskTable {
 
 fn age_key(job: JobId, entry: &TaskEntry) -> Option<(PaymentPhase, UnixMillis, JobId)> {
     let phase = PaymentPhase::for_task(&entry.task)?;
-    // A `Sync` task has no replicated start time, so its age counts from when this node received it.
+    // The shard records no start time for a `Sync` task, so the task's age counts from when this node
+    // received it.
     let started_at = if phase == PaymentPhase::Sync { entry.received_at } else { entry.task.step_started_at };
     Some((phase, started_at, job))
 }

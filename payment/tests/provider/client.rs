@@ -120,7 +120,7 @@ async fn redirects_are_not_followed_and_failures_are_not_retried() {
         let success = || MockResponse::ok(&fixtures::intent_json("requires_capture"));
         let server = MockServer::start(vec![success(), response, success()]).await;
         let client = client(&fixtures::config(&server));
-        // The second call reuses the connection, which is when HTTP clients tend to retry.
+        // Make a successful call first, because HTTP clients tend to retry only on a reused connection.
         client.send(&confirm_call()).await;
         assert_eq!(client.send(&confirm_call()).await, CallOutcome::retry(reason));
         assert_eq!(server.requests().len(), 2);

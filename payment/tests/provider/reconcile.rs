@@ -65,8 +65,8 @@ fn intent_page(ids: &[u64], has_more: bool) -> MockResponse {
     list_response(&ids.iter().map(|n| intent_json(*n)).collect::<Vec<_>>().join(","), has_more)
 }
 
-/// Reconciles `paid_orders` against a mock provider that replies with `responses`. Also returns the requests that
-/// the mock received.
+/// Reconciles `paid_orders` against a mock provider that replies with `responses`. Also returns the requests
+/// that the mock received.
 pub(crate) async fn reconcile_against_mock<S: OrderSource + Sync>(
     paid_orders: &[PaidOrder],
     order_source: S,
@@ -106,7 +106,7 @@ async fn reconcile_reads_all_pages_and_retries_failed_page() {
 #[tokio::test]
 async fn failure_to_list_intents_is_reported_promptly_with_a_remedy() {
     let unavailable = |seconds| MockResponse::Http(503, vec![("retry-after", seconds)], String::new());
-    // The eighth attempt is the last, so there is no reason to wait for its `Retry-After`.
+    // Reconciliation gives up after eight attempts, so it must not wait for the eighth `Retry-After`.
     let outage = [vec![unavailable("0"); 7], vec![unavailable("60")]].concat();
     let wrong_key = vec![MockResponse::error(401, "invalid_request_error", "")];
     for (responses, message_suffix) in [

@@ -14,7 +14,7 @@ fn paid_order(capture: CaptureState, refunded_amount: u64) -> PaidOrder {
 /// What reconciliation finds when it reads the order again.
 struct CurrentOrders {
     current_order: PaidOrder,
-    /// Whether the refund with id "ours" is pending.
+    /// Whether the shop still records its own refund (whose id is "ours") as pending.
     refund_pending: bool,
 }
 

@@ -82,7 +82,7 @@ impl Platform for Linux {
     }
 
     /// Returns a command that runs this program again with its original path and arguments. This preserves
-    /// the process name. If the program was started through an explicit dynamic loader, it uses that loader
+    /// the process name. If the program was started as `ld.so PROGRAM`, the command runs that dynamic loader
     /// again.
     fn reexec_command(&self) -> io::Result<Command> {
         let cmdline = fs::read("/proc/self/cmdline")?;

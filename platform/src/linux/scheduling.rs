@@ -13,7 +13,8 @@ const BATCH_POLICY: ThreadSchedulePolicy = ThreadSchedulePolicy::Normal(NormalTh
 /// policy. If the user has already chosen a non-default policy, that policy is kept.
 ///
 /// Under `SCHED_BATCH`, a woken thread does not preempt the running thread. It waits until that thread blocks
-/// or uses up its time slice. This makes no difference while a CPU is idle. See docs/performance.md.
+/// or uses up its time slice. If another CPU is idle, the woken thread does not have to wait. See
+/// docs/performance.md.
 pub(super) fn use_batch_policy() -> Result<(), Error> {
     if thread_schedule_policy()? != DEFAULT_POLICY {
         return Ok(());

@@ -7,8 +7,8 @@ use primitives::codec;
 
 use super::Disk;
 
-/// Maximum file size. It leaves room for the largest use: the file that lists the cluster's nodes and each
-/// shard's preferred leader.
+/// Maximum file size. The largest such file lists the cluster's nodes and each shard's preferred leader, and
+/// must fit.
 const FILE_BYTES_MAX: usize = 2 << 20;
 /// Size of the magic bytes and checksum that precede the content.
 const HEADER_BYTES: usize = 12;

@@ -43,7 +43,8 @@ impl DirectFile {
         for chunk in bytes[..bytes.len() / BLOCK_BYTES * BLOCK_BYTES].chunks(WRITE_BYTES_MAX) {
             match self.write_chunk(offset + written as u64, chunk) {
                 Ok(len) if len == chunk.len() => written += len,
-                // Short write. The caller's next write reports the cause, such as a full disk.
+                // The write was short. When the caller writes the rest, it gets the error, such as a full
+                // disk.
                 Ok(len) => return Ok(written + len / BLOCK_BYTES * BLOCK_BYTES),
                 // The device needs a larger alignment, so fall back to buffered I/O.
                 Err(error) if error.kind() == io::ErrorKind::InvalidInput => break,

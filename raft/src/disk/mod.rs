@@ -53,7 +53,7 @@ pub trait Disk: Send + Sync + 'static {
     /// Makes creations, renames and removals in `dir` durable. Costs about as much as syncing a file.
     ///
     /// # Errors
-    /// After an error, it is unknown which changes are durable. Never retry.
+    /// After an error, it is unknown which changes are durable. Never retry: a second success proves nothing.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
 
     /// Returns the free bytes on the file system that contains `dir`, or `None` if unknown.

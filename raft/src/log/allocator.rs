@@ -154,7 +154,7 @@ impl SegmentAllocator {
     /// cannot leave a gap in the segment numbers.
     pub(super) fn free(&mut self, segment: Arc<Segment>) -> Result<(), Error> {
         let path = segment.path.clone();
-        // Do not recycle a segment that a reader still holds.
+        // Reuse the file only if no reader still holds the segment.
         match Arc::into_inner(segment) {
             Some(segment) if self.spare_file.is_none() && segment.size_bytes == self.segment_bytes => {
                 self.disk.rename(&path, &self.dir.join(SPARE_NAME)).map_err(Error::io("rename", &path))?;

@@ -81,8 +81,8 @@ fn load_entry(shard: &SharedShardState, index: u64, segment: &Segment) -> Option
         EntrySource::Stored(index, location) => match entry_loading::read_entry(shard.id, index, &location) {
             Ok(entry) => Some(entry),
             Err(error) => {
-                // The segment stays on disk, so a later read of the entry or reopening the log reports this
-                // error again.
+                // Logging is enough: the entry is not copied, so its segment stays on disk. The same error is
+                // returned when the entry is next read or the log is reopened.
                 tracing::error!("cannot relocate log entry during segment cleaning: {error}");
                 None
             }

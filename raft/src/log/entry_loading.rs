@@ -43,7 +43,7 @@ pub(super) fn read_entry(shard: ShardId, index: u64, location: &EntryLocation) -
     decode_entry(shard, index, location, &bytes)
 }
 
-/// Returns `true` if `location` is close enough to the entries in `adjacent_entries` for one read to cover them all.
+/// Returns whether one read can cover both `adjacent_entries` and the entry at `location`.
 fn can_coalesce(adjacent_entries: &[(u64, EntryLocation)], location: &EntryLocation) -> bool {
     let (Some((_, first)), Some((_, last))) = (adjacent_entries.first(), adjacent_entries.last()) else {
         return true;
@@ -54,7 +54,7 @@ fn can_coalesce(adjacent_entries: &[(u64, EntryLocation)], location: &EntryLocat
         && location.offset + location.bytes - first.offset <= READ_BYTES_MAX
 }
 
-/// Reads all neighbouring entries in `adjacent_entries` with one read, adds them to `entries` and empties `adjacent_entries`.
+/// Loads all of `adjacent_entries` with one read, appends them to `entries` and clears `adjacent_entries`.
 fn read_adjacent_entries(
     shard: ShardId,
     adjacent_entries: &mut Vec<(u64, EntryLocation)>,

@@ -84,8 +84,8 @@ impl Log {
         Ok(Log { driver })
     }
 
-    /// Returns the log of shard `id`, which is empty for a new shard. Only one openraft group at a time may
-    /// write to it.
+    /// Returns the log of shard `id`. A new shard's log is empty. Only one openraft instance at a time may
+    /// write to a shard's log.
     pub fn shard(&self, id: ShardId) -> ShardLog {
         ShardLog { shard: self.driver.shared.shard(id), driver: Arc::clone(&self.driver) }
     }

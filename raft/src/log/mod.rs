@@ -1,8 +1,8 @@
 //! The write-ahead log (WAL), which stores the votes and entries of all shards on a node.
 //!
 //! Callers update a [`ShardLog`] in memory and queue a *record* of each change. One thread writes the queued
-//! records as a *frame*, syncs it, and only then runs the callbacks (group commit). Frames are stored in
-//! *segments*, fixed-size files that are preallocated and recycled.
+//! records as a *frame* and syncs it. Only then does it tell the callers that their changes are durable
+//! (group commit). Frames are stored in *segments*, fixed-size files that are preallocated and recycled.
 //!
 //! The log fails to open if any synced data is unreadable. After a crash, recovery discards only a torn
 //! (partly written) final frame, because that frame was never acknowledged. After a clean shutdown, even a

@@ -100,8 +100,8 @@ impl Options {
         Ok(())
     }
 
-    /// Returns the maximum encoded entry size. Such an entry still fits in a new segment, after the
-    /// checkpoints (summaries of each shard's log state) at the segment's start.
+    /// Returns the maximum encoded entry size. A new segment starts with checkpoints (summaries of each
+    /// shard's log state), and an entry of this size still fits after them.
     pub(super) fn entry_bytes_max(&self) -> usize {
         self.segment_bytes as usize / 2 - 2 * PAGE_BYTES as usize
     }

@@ -35,8 +35,8 @@ impl ShardLog {
     }
 
     /// Reads the next batch for `entries_stream`. The batch is empty at the end of the range or of the log.
-    /// The first batch skips entries that were removed from the log. For a later batch (`has_started`), a
-    /// removed entry is an error.
+    /// The first batch skips entries that were removed from the log. For a later batch, a removed entry is an
+    /// error.
     async fn next_batch(&self, from: u64, to: u64, has_started: bool) -> io::Result<Vec<Entry>> {
         let entries = self.read_entries(from, to, READ_BYTES_MAX).await?;
         if has_started && entries.first().is_some_and(|first| first.log_id.index != from) {

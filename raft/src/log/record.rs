@@ -1,8 +1,9 @@
 //! Write-ahead log records and their encoding. Each record describes one change to one shard's log.
 //!
-//! Layout (little-endian): kind (1 byte), zero (1), shard (2), body length (4), checksum (4), body. The
-//! checksum covers the rest of the record and is seeded per segment file, so a record can be verified without
-//! reading the frame (the batch of records) that contains it.
+//! Layout (little-endian): kind (1 byte), zero (1), shard (2), body length (4), checksum (4), body. Records
+//! are written in batches called frames. Each record has its own checksum, so it can be verified without
+//! reading its whole frame. The checksum covers the rest of the record, and its seed differs per segment
+//! file.
 
 use bytes::Bytes;
 use openraft::EntryPayload;
@@ -97,7 +98,7 @@ impl WalRecord {
     /// Decodes the record at the start of `bytes`. Returns its shard, the record and its encoded length.
     ///
     /// # Errors
-    /// Describes why the record is invalid. Arbitrary input is safe.
+    /// Returns the reason if the record is invalid. No input causes a panic.
     pub(super) fn decode(bytes: &Bytes, seed: u32) -> Result<(ShardId, WalRecord, usize), String> {
         let header: &[u8; HEADER_BYTES] = bytes.first_chunk().ok_or("truncated record header")?;
         let len = HEADER_BYTES + u32::from_le_bytes([header[4], header[5], header[6], header[7]]) as usize;

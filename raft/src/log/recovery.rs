@@ -26,9 +26,9 @@ pub(super) struct RecoveredLog {
     pub(super) offset: u32,
     /// Position of the last intact frame, or `None` for a new log.
     pub(super) end: Option<LogEnd>,
-    /// Segment number and offset of a torn final frame. Such a frame has the next sequence number after
-    /// `end`, but an invalid body. `None` if there is no torn frame, or if an intact frame with the same
-    /// sequence number was written after a restart.
+    /// Segment number and offset of a torn final frame: its header has the next sequence number after `end`,
+    /// but its body is invalid. A torn frame is forgotten if an intact frame with the same sequence number
+    /// follows it, because the log was then continued after an earlier crash.
     pub(super) torn_at: Option<(u64, u32)>,
 }
 
@@ -162,12 +162,12 @@ impl SegmentScanner<'_> {
     }
 }
 
-/// Reads a whole segment from the device, bypassing the page cache. Reuses the memory of `previous`, because
-/// faulting in new memory would cost more than the read.
+/// Reads a whole segment from the device, bypassing the page cache. Reuses the buffer `previous`, because the
+/// page faults of a new buffer would cost more than the read.
 ///
-/// Recovery must not rely on data that is not durable. A killed process may have left its last frame
-/// unsynced, so the file is synced first. After a failed sync, a frame may exist only in the page cache,
-/// where it is marked clean and later syncs skip it. The cached pages are therefore dropped too.
+/// Recovery must read only durable data. The file is synced first, because a killed process may have left its
+/// last frame unsynced. Its cached pages are then dropped: after a failed sync, the kernel marks the
+/// unwritten pages as clean, so the cache may hold a frame that never reached the disk.
 fn read_from_device(segment: &Segment, previous: Bytes) -> Result<Bytes, Error> {
     let mut bytes = Vec::from(previous);
     if bytes.len() != segment.size_bytes as usize {

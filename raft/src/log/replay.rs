@@ -1,7 +1,7 @@
 //! Rebuilds every shard's log state at startup by applying all write-ahead log records in order.
 //!
-//! Records are stored in batches called frames. The first frame of each segment file has a checkpoint of
-//! every shard, which summarizes all earlier records.
+//! Records are stored in batches called frames. The first frame of each segment file has one checkpoint per
+//! shard. A checkpoint summarizes the shard's earlier records.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::Path;
@@ -165,8 +165,9 @@ impl ReplayState {
 }
 
 impl EntryLocations {
-    /// Marks the location of each entry in `view`, the oldest segment's checkpoint, as unknown. Those entries
-    /// were in segments that have been freed, so a later record must copy or remove each of them.
+    /// Marks the location of each entry in `checkpoint_state` as unknown. That state comes from the oldest
+    /// remaining segment, so its entries were written to segments that have since been freed. A later record
+    /// must therefore copy or remove each of them.
     fn all_unknown(checkpoint_state: &WrittenShardState) -> EntryLocations {
         let mut entries = EntryLocations {
             first_index: checkpoint_state.entry_range.first_index,

@@ -21,8 +21,8 @@ pub(super) struct Segment {
     /// Segment number. Numbers are consecutive and start at 1.
     pub(super) number: u64,
     pub(super) size_bytes: u32,
-    /// Seed of every frame and record checksum in this segment. Segment files are reused, and the seed keeps
-    /// their old data from passing as a valid frame. It does the same for a payload crafted by a client.
+    /// Seed of every frame and record checksum in this segment. Because of the seed, neither old data in a
+    /// reused file nor a payload crafted by a client can pass as a valid frame.
     pub(super) checksum_seed: u32,
     pub(super) path: PathBuf,
     pub(super) file: Arc<dyn File>,

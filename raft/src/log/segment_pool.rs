@@ -43,7 +43,7 @@ enum SegmentSource {
     },
 }
 
-/// A request to the allocator thread. The channel is unbounded: each segment causes only a few requests.
+/// A request to the allocator thread. Each segment causes only a few, so the channel needs no bound.
 enum AllocatorRequest {
     Allocate,
     /// The writer is blocked on the requested segment and needs either the segment or the error.
@@ -113,8 +113,8 @@ impl SegmentPool {
             SegmentSource::Inline(allocator) => allocator.allocate(),
             SegmentSource::Thread { requests, allocated, .. } => match allocated.try_recv() {
                 Err(TryRecvError::Empty) => {
-                    // Ignore a failed send. It means that the thread has exited and reported the cause, so
-                    // `recv` fails too.
+                    // Ignore a failed send. It means that the thread has exited, so `recv` below returns an
+                    // error. The thread has already reported the cause.
                     let _thread_exited =
                         requests.as_ref().map(|requests| requests.send(AllocatorRequest::AllocateNow));
                     allocated.recv().unwrap_or_else(|_| Err(Error::ThreadExited { path: self.dir.clone() }))
@@ -144,8 +144,8 @@ impl SegmentPool {
 
     fn send_to_allocator(&self, request: AllocatorRequest) {
         if let SegmentSource::Thread { requests: Some(requests), .. } = &self.source {
-            // Ignore a failed send. It means that the thread has exited and reported the cause, so
-            // `wait_for_allocation` fails too.
+            // Ignore a failed send. It means that the thread has exited and has already reported the cause. A
+            // later `wait_for_allocation` returns an error.
             let _thread_exited = requests.send(request);
         }
     }

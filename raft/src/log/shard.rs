@@ -49,7 +49,7 @@ enum EntrySlot {
     Stored(EntryLocation),
 }
 
-/// The position of an entry's record in a segment. Holding it keeps the segment readable.
+/// The position of an entry's record in a log segment file. The segment stays readable while this exists.
 #[derive(Clone)]
 pub(super) struct EntryLocation {
     pub(super) segment: Arc<Segment>,
@@ -121,7 +121,8 @@ impl ShardLogState {
         self.trim_to_entry_range();
     }
 
-    /// Removes everything but the vote. Append ids stay unique, because earlier appends may still be queued.
+    /// Removes everything but the vote. Also keeps the append id counter, so that a new append cannot reuse
+    /// the id of one that is still queued.
     pub(super) fn reset(&mut self) {
         *self = ShardLogState {
             vote: self.vote,
@@ -158,8 +159,7 @@ impl ShardLogState {
     }
 
     /// Records that the entry at `index` was copied to `location`. Does nothing if the entry has been removed
-    /// or replaced. A replacement entry is always written after the copy, so it is recognized by its `Queued`
-    /// slot.
+    /// or replaced since. A replacement is always written after the copy, so its slot is still `Queued` here.
     pub(super) fn mark_relocated(&mut self, index: u64, location: EntryLocation) {
         if let Some(slot @ EntrySlot::Stored(_)) = self.slot_mut(index) {
             *slot = EntrySlot::Stored(location);

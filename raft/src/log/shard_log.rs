@@ -61,8 +61,8 @@ impl ShardLog {
     /// index has changed, a record with the new index is queued before `record`.
     ///
     /// The commit index needs no sync of its own, because it only tells the node how many entries it can
-    /// reapply at startup. It must stay in order with the shard's other records, or recovery could associate
-    /// it with the wrong entries.
+    /// reapply at startup. The commit record must keep its place among the shard's other records, or recovery
+    /// could mark the wrong entries as committed.
     fn update_and_enqueue(
         &self,
         waiter: SyncWaiter,
@@ -211,8 +211,8 @@ impl RaftLogStorage<RaftTypes> for ShardLog {
         self.enqueue_entries(entries, waiter)
     }
 
-    /// Returns once the truncation is synced. Otherwise a snapshot that replaces these entries could become
-    /// durable first, and after a crash it would conflict with the log.
+    /// Returns once the truncation is synced. Otherwise a snapshot that replaces the truncated entries could
+    /// become durable first. After a crash, those entries would reappear and conflict with the snapshot.
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         self.update_and_sync(WalRecord::TruncateAfter(last), |state| state.truncate_after(last)).await
     }

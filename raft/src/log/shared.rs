@@ -63,8 +63,8 @@ impl SharedLogState {
         result
     }
 
-    /// Evicts entries if the cache is over its limit, starting with the shard that caches the most. Evicts
-    /// down to seven eighths of the limit to amortize the scan of all shards.
+    /// Evicts entries if the cache is over its limit, starting with the shard that caches the most. Eviction
+    /// scans all shards, so it shrinks the cache to seven eighths of the limit to delay the next scan.
     pub(super) fn evict_excess_cache(&self) {
         if self.cached_bytes.load(Relaxed) <= self.options.cache_bytes {
             return;

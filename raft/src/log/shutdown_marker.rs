@@ -1,8 +1,8 @@
 //! The clean shutdown marker (the file `closed`), which records where the write-ahead log ended.
 //!
-//! Recovery cannot tell whether an invalid final frame (batch of records) is corrupt or was torn by a crash,
-//! so it normally discards that frame. Nothing is torn after a clean shutdown. The marker therefore
-//! identifies the last frame, and a log that ends anywhere else is corrupt.
+//! Recovery normally discards an invalid final frame (batch of records), because it cannot tell corruption
+//! from a write that a crash tore. A clean shutdown tears nothing. So if the marker exists, recovery reports
+//! corruption unless the log ends with the frame that the marker names.
 //!
 //! The marker is written to a temporary file, synced and renamed, so it is never torn. It is durably removed
 //! before the next write to the log, so it is never stale.

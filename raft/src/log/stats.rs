@@ -18,7 +18,7 @@ const SYNC_BUCKETS: BucketLayout = BucketLayout::micros(&[
 pub struct Stats {
     /// Frames written. A frame is a batch of records that is written and synced together.
     pub frames_written: u64,
-    /// Records written, including the log's own bookkeeping. Divide by `frames_written` for the average batch size.
+    /// Records written, including bookkeeping. Divide by `frames_written` for the average batch size.
     pub records_written: u64,
     /// Bytes written, including padding.
     pub bytes_written: u64,

@@ -267,8 +267,8 @@ impl Writer {
         }
     }
 
-    /// Frees the oldest segments whose entries have all been removed or copied elsewhere. Recovery will never
-    /// need them, because the records of those changes are synced.
+    /// Frees the oldest segments whose entries have all been removed or copied elsewhere. The removals and
+    /// the copies are already synced, so recovery will never need these segments.
     fn free_segments(&mut self) -> Result<(), Error> {
         let current = self.current_segment().number;
         let oldest_needed = self

@@ -1,5 +1,5 @@
-//! A shard's log state according to the write-ahead log records written so far. Recovery rebuilds it and the
-//! writer keeps it up to date.
+//! A shard's log state according to the write-ahead log records written so far. Recovery rebuilds this state,
+//! and the log writer keeps it up to date.
 
 use std::collections::VecDeque;
 
@@ -15,7 +15,7 @@ pub(super) struct WrittenShardState {
     pub(super) committed: Option<LogId>,
     pub(super) entry_range: EntryRange,
     /// Which segment files hold the entries, in index order. Before an old segment is freed, its entries are
-    /// copied to a newer one. During replay, such an entry has no span until replay reaches its copy
+    /// copied to a newer one. Recovery therefore finds no span for such an entry until it reads the copy
     /// (`WalRecord::Relocated`).
     pub(super) spans: VecDeque<SegmentSpan>,
 }

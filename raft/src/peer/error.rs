@@ -21,9 +21,9 @@ pub enum Error {
     /// There is no connection. Nothing was sent.
     #[error("node {node} is unreachable, request not sent: {reason}")]
     Unreachable { node: NodeId, reason: Arc<str> },
-    /// The remote node belongs to another cluster, in which the local node's id was retired or belongs to a
-    /// different data directory. Nothing was sent. Only [`super::PeerPool::call_via_temporary_connection`]
-    /// returns this.
+    /// The remote node belongs to another cluster. That cluster rejects the local node's id, because it has
+    /// retired the id or knows it with a different data directory. Nothing was sent. Only
+    /// [`super::PeerPool::call_via_temporary_connection`] returns this error.
     #[error(
         "node {node} belongs to another cluster of the same name, and a new node needs an empty directory and an \
          unused id"

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::{PeerRegistry, TcpTransport, Tls, Transport};
 use crate::types::NodeId;
 
-/// Size limits must be the same on all nodes of a cluster.
+/// Options of one node's peer connections. The size limits must be the same on all nodes of a cluster.
 #[derive(Debug, Clone)]
 pub struct Options {
     /// Cluster name, at most 256 bytes. Peers from a different cluster are rejected.
@@ -44,7 +44,8 @@ pub struct Options {
     pub call_bytes_max: usize,
     /// Maximum in-flight votes, pre-votes, heartbeats and leadership transfers per connection.
     pub urgent_requests_max: usize,
-    /// Size of a snapshot chunk in bytes. Heartbeats are sent between chunks.
+    /// Size of a snapshot chunk in bytes. Snapshots are sent in chunks so that heartbeats can pass in
+    /// between.
     pub snapshot_chunk_bytes: usize,
     /// Timeout for the response to one snapshot chunk.
     pub snapshot_chunk_timeout: Duration,

@@ -6,7 +6,7 @@
 //! earlier if the peer is known to belong to the cluster. From then on, the node rejects that peer if it
 //! presents a different instance id.
 //!
-//! When an operator replaces one node with another, the registry records the pair before the replacement
+//! When an operator replaces one node with another, the registry records both ids before the replacement
 //! starts. On completion, it records the old node's id as *retired*: that id is never accepted again.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +25,7 @@ use crate::types::NodeId;
 
 const MAGIC: [u8; 8] = *b"FLASHMET";
 const FILE_NAME: &str = "acquaintances";
-/// Maximum number of registered peers. It exceeds any real cluster and keeps the file within its size limit.
+/// Maximum number of registered peers. It exceeds any real cluster, and limits the registry file's size.
 const PEERS_MAX: usize = 1_000;
 /// Maximum number of records in the replacement history. A replacement adds two: its `(old, new)` pair when
 /// it starts, and the retired id when it completes.
@@ -125,8 +125,8 @@ impl PeerRegistry {
         PeerRegistry(Arc::new(Inner { own_instance_id, is_detached, data, write_lock, storage, eviction }))
     }
 
-    /// Returns a non-durable copy whose registrations and eviction do not affect this registry. If this node
-    /// dials a peer with the copy, the peer does not register this node either.
+    /// Returns an in-memory copy. Registering a peer or evicting this node in the copy does not affect the
+    /// original. If this node uses the copy to dial a peer, that peer does not register this node.
     pub(crate) fn detached_copy(&self) -> PeerRegistry {
         PeerRegistry::new(self.0.own_instance_id, self.0.data.borrow().clone(), None, true)
     }
@@ -172,7 +172,8 @@ impl PeerRegistry {
         result.expect("the registration task does not panic and is not cancelled")
     }
 
-    /// Verifies again under the write lock, because a concurrent connection may have registered the node.
+    /// Registers `node` under the write lock. Checks it again first, because a concurrent connection may have
+    /// registered it.
     fn register_blocking(&self, node: NodeId, instance: u128) -> Result<(), RegisterError> {
         let _guard = lock(&self.0.write_lock);
         let mut data = self.0.data.borrow().clone();
@@ -186,8 +187,8 @@ impl PeerRegistry {
         self.persist(data).map_err(|source| RegisterError::Write { node, source })
     }
 
-    /// Durably records a replacement update, rewriting the whole file if anything is new. If the update
-    /// retires a node, its incoming connections are closed and it cannot connect again.
+    /// Durably records a replacement update, rewriting the whole file if anything is new. A node that the
+    /// update retires is disconnected from this node and cannot connect again.
     ///
     /// # Errors
     /// Fails without changing anything if the replacement being started conflicts with the recorded history,

@@ -65,7 +65,8 @@ impl<L: Listener> Listener for Option<L> {
     }
 }
 
-/// Splits a TCP stream. Messages are written whole, so it disables Nagle's algorithm to avoid delays.
+/// Splits a TCP stream and disables Nagle's algorithm, which would only delay messages that are written
+/// whole.
 fn split_stream(stream: TcpStream) -> io::Result<SplitStream> {
     stream.set_nodelay(true)?;
     let (reader, writer) = stream.into_split();

@@ -16,7 +16,8 @@ use crate::peer::stream::{FrameKind, Hello, HelloRejection};
 use crate::peer::wire::{self, SnapshotBegin, SnapshotChunk, SnapshotInstalled};
 use crate::types::{Entry, LeaderId, LogId, Payload, RaftTypes, SnapshotMeta, StoredMembership, Vote};
 
-/// The stream id and fields of an append request. It is a tuple because a sample must implement `PartialEq`.
+/// The stream id and fields of an append request. Samples must implement `PartialEq`, which openraft's
+/// `AppendEntriesRequest` does not.
 type AppendFields = (u64, Vote, Option<LogId>, Option<LogId>, Vec<Entry>);
 
 /// Returns a sample of every message that this crate defines.

@@ -1,5 +1,5 @@
-//! Sample messages of the peer transport and of openraft. A test in the `node` crate encodes these samples,
-//! together with that crate's own RPC samples, and compares the bytes with a golden file.
+//! Sample peer messages for a golden-file test of the wire format. The test is in the `node` crate, which
+//! adds samples of its own RPCs.
 
 mod messages;
 mod sample;

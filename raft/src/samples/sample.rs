@@ -1,4 +1,5 @@
-//! A sample peer frame and the message that it encodes, for the golden-file test of the wire format.
+//! A sample of a frame that nodes send to each other, and the message that it encodes. The golden-file test
+//! of the wire format uses these samples.
 
 use std::fmt::Debug;
 use std::sync::Arc;

@@ -85,8 +85,8 @@ impl SnapshotDirectory {
     /// Removes the current and temporary files of `shard`.
     pub(super) fn remove(&self, shard: ShardId) -> Result<(), Error> {
         let mut cached = lock(&self.current_snapshots);
-        // Closing the last handle frees the file's blocks, which is slow. Drop the handle after the lock is
-        // released.
+        // Keep the file handle until the lock is released. Closing the last handle of a removed file frees
+        // its blocks, which is slow.
         let handle = cached.remove(&shard);
         let prefix = format!("shard-{:05}.", shard.0);
         let mut names = self.disk.list(&self.path).map_err(Error::io("list", &self.path))?;

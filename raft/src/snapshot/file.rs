@@ -23,7 +23,7 @@ pub(super) struct SnapshotFileInner {
     pub(super) file: Arc<dyn File>,
     pub(super) path: PathBuf,
     pub(super) meta: SnapshotMeta,
-    /// Header checksum, which seeds all other checksums.
+    /// The header's checksum. It is the initial value of every other checksum in the file.
     pub(super) header_crc: u32,
     /// Offset of the first chunk.
     pub(super) chunks_offset: u64,

@@ -95,8 +95,8 @@ impl SnapshotWriter {
     /// is newer. Blocks for several syncs.
     ///
     /// # Errors
-    /// After an I/O error, the store still returns the previous snapshot and no temporary file remains. If
-    /// only the directory sync failed, either snapshot may be current after a restart.
+    /// After an I/O error, the previous snapshot stays in use and no temporary file remains. If only the
+    /// directory sync failed, either snapshot may be current after a restart.
     pub fn finish(mut self) -> Result<SnapshotFile, Error> {
         let file = self.write_footer_and_sync()?;
         self.is_published = self.directory.publish(self.shard, &self.temp_path, &file)?;

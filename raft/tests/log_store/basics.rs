@@ -117,13 +117,14 @@ async fn entries_appended_during_truncation_replace_truncated_entries() {
     first.await.unwrap().unwrap();
     assert_eq!(shard1.try_get_log_entries(1..).await.unwrap(), entries(2, 1..4, 100));
     second.await.unwrap().unwrap();
-    // After one more frame, the earlier entries are certain to have been evicted from the cache.
+    // Append once more, so that the earlier entries are evicted from the cache and must be read from disk.
     append_and_sync(&mut shard1, entries(2, 4..5, 100)).await.unwrap();
     assert_eq!(shard1.try_get_log_entries(1..).await.unwrap(), entries(2, 1..5, 100));
 }
 
-/// The disk crashes right after `truncate_after` returns. The truncation must already be durable, because a
-/// snapshot that replaces the entries may reach the disk before the log's next write.
+/// The disk crashes right after `truncate_after` returns, and the truncation must already be durable.
+/// Otherwise a snapshot that replaces the truncated entries could reach the disk first, and those entries
+/// would reappear beside it after a crash.
 #[tokio::test]
 async fn truncation_survives_crash() {
     let (disk, log, mut shard1) = new_log(small_log_options(WriteMode::Threads));

@@ -1,6 +1,5 @@
-//! Tests the clean shutdown marker, a file that records where the log ended. A clean shutdown leaves no frame
-//! (batch of records) partly written. So if the log does not end at the recorded position, it must fail to
-//! open.
+//! Tests the clean shutdown marker, a file that records where the log ended. Opening the log must fail if the
+//! log ends anywhere else, because a clean shutdown leaves no frame (batch of records) partly written.
 
 use std::path::PathBuf;
 

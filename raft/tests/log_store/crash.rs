@@ -51,8 +51,8 @@ impl fmt::Display for ShardModel {
 struct ShardHistory {
     states: Vec<ShardModel>,
     acknowledged_index: usize,
-    /// The log id last passed to `save_committed`. The log writes it lazily, so it may not be in `states`
-    /// yet.
+    /// The log id last passed to `save_committed`. The log writes it to disk only with a later operation, so
+    /// it may not be in `states` yet.
     committed: Option<LogId>,
 }
 
@@ -251,8 +251,8 @@ impl CrashTestRun {
         }
     }
 
-    /// Records that closing the log writes each shard's commit index. The step does not count as
-    /// acknowledged, because a log that has failed writes nothing on close.
+    /// Records that closing the log may have written each shard's commit index. The new state does not count
+    /// as acknowledged, because a log that has failed writes nothing on close.
     fn record_close(&mut self) {
         for history in self.shards.values_mut() {
             history.record_step(|_| {});
@@ -293,8 +293,8 @@ async fn run_seed(seed: u64, write_mode: WriteMode) -> Result<Coverage, String> 
                 drop(log);
             }
         }
-        // Recovery must rely only on data on the device, not on the page cache, so its result must survive a
-        // power loss.
+        // Sometimes recover and then lose power at once. The recovered state must survive, which shows that
+        // recovery relied on the disk and not on the page cache.
         if run.rng.next_below(2) == 0 {
             drop(run.open().await?);
             run.disk.crash(run.rng.next_below(u64::MAX));

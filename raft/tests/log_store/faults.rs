@@ -32,8 +32,8 @@ async fn failed_sync_fails_log_and_calls_hook_once() {
         assert_eq!(messages.len(), 1, "{messages:?}");
         assert!(messages[0].contains("syncing /node/log/00000000000000000001.log failed"), "{messages:?}");
 
-        // The write whose sync failed is still in the page cache. If recovery returns that entry, the entry
-        // must also survive the crash that follows.
+        // Killing the process keeps the page cache, so recovery may return the entry whose sync failed. If it
+        // does, that entry must also survive the machine crash that follows.
         disk.kill();
         let log = open_log(&disk, write_mode).unwrap();
         let recovered = read_all_entries(&mut shard_log(&log, 1)).await;

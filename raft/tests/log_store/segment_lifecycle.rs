@@ -49,8 +49,8 @@ async fn log_on_real_disk_frees_segments_and_detects_corruption() {
 
     let oldest = RealDisk.list(&dir).unwrap().into_iter().find(|name| name.ends_with(".log")).unwrap();
     assert_ne!(oldest, "00000000000000000001.log");
-    // Offset 5000 is in the first 4 KiB page of the first frame (batch of records). A later offset could miss
-    // that frame, which is only one page long if it holds just a purge record.
+    // Damage the segment's first frame (batch of records), which starts at byte 4096. That frame may be only
+    // 4 KiB long, if it holds just a purge record, so the offset must be below 8192.
     RealDisk.open(&dir.join(&oldest)).unwrap().write_at(5000, b"damage").unwrap();
     let error = open().err().unwrap().to_string();
     assert!(error.contains(&oldest) && error.contains("byte 4096"), "{error}");

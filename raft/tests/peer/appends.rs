@@ -74,9 +74,9 @@ fn commit_only_append() -> AppendEntriesRequest<RaftTypes> {
     AppendEntriesRequest { leader_commit: Some(log_id(0)), ..append_request(1..1, 0) }
 }
 
-/// When two appends in flight end at the same entry, the first response must be held back. openraft would
-/// count it as acknowledging the second append too, and therefore as proof that this node was still the
-/// leader when the second append was sent.
+/// When two appends in flight end at the same entry, the transport must hold back the first response.
+/// Otherwise openraft would take that response as acknowledging the second append too. It would then wrongly
+/// conclude that the follower still accepted this leader when the second append was sent.
 #[tokio::test]
 async fn response_waits_for_later_append_with_same_last_entry() {
     let fixture = FollowerFixture::start().await;
@@ -85,8 +85,8 @@ async fn response_waits_for_later_append_with_same_last_entry() {
     let (append_sender, input) = append_channel();
     let mut responses = network.stream_append(input, rpc_option()).await.unwrap();
     append_sender.send(append_request(0..1, 10)).unwrap();
-    // An append that only carries a commit index is held back if it closely follows another append. Wait long
-    // enough for the next one to be sent immediately.
+    // The transport delays an append without entries if it closely follows another append. Wait here, so that
+    // the commit-only append below is sent immediately.
     assert!(timeout(Duration::from_millis(20), responses.next()).await.is_err(), "nothing is durable yet");
     append_sender.send(commit_only_append()).unwrap();
     append_sender.send(append_request(1..2, 10)).unwrap();
@@ -140,8 +140,8 @@ async fn deferred_commit_is_sent_after_earlier_response() {
 #[tokio::test]
 async fn appends_to_follower_outside_quorum_are_delayed() {
     let fixture = FollowerFixture::start().await;
-    // The order of a leader's successors rotates with the shard id. For this odd id, node 3 comes first, so
-    // the leader forms its quorum with node 3 and may delay appends to `FOLLOWER`.
+    // A leader sends promptly only to enough followers for a quorum, and the shard id determines which. For
+    // `HOSTED_SHARD` it picks node 3, so it may delay appends to `FOLLOWER` (node 2).
     let members = [LEADER, FOLLOWER, FOLLOWER + 1].map(|node| (node, String::new()));
     let membership = SharedMembership::new(Members::from_config(members.into()));
     let mut network = NetworkFactory::<MemorySnapshot>::new(fixture.peers.clone(), HOSTED_SHARD, membership)
@@ -244,7 +244,8 @@ async fn oversized_append_is_trimmed() {
     fixture.stop().await;
 }
 
-/// openraft opens the next stream immediately, so a failure without a pause would be a busy loop.
+/// Opening the stream must fail only after a pause. openraft retries at once, so an immediate failure would
+/// cause a busy loop.
 #[tokio::test(start_paused = true)]
 async fn stream_to_retired_follower_fails_after_a_pause() {
     let peers = PeerPool::new(peer_options(LEADER), []);

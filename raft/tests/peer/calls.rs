@@ -325,9 +325,8 @@ async fn temporary_connection_to_another_cluster_has_no_effect() {
     server.shutdown().await;
 }
 
-/// A node that is waiting to join the cluster connects three times, each time with a different data
-/// directory. The server ties the node's id to a directory at the first Raft message, but not at an
-/// application call.
+/// The server ties a joining node's id to its data directory at the node's first Raft message, but not at an
+/// application call. To show this, the node connects three times, each time with a different directory.
 #[tokio::test]
 async fn joining_node_is_registered_at_its_first_raft_message() {
     let (server, _) = start_server(peer_options(2), ANY_PORT).await;

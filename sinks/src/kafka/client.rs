@@ -29,8 +29,8 @@ const PRODUCER_SETTINGS: [(&str, &str); 12] = [
     // LZ4 is built into librdkafka, so it needs no extra library.
     ("compression.type", "lz4"),
     ("queue.buffering.max.kbytes", "32768"),
-    // Keep record batches small: the broker applies its size limit to a whole batch, and librdkafka does not
-    // split a refused batch.
+    // Keep record batches small, so that they stay under the broker's size limit. That limit applies to a
+    // whole batch, and librdkafka does not split a refused batch.
     ("batch.size", "131072"),
     // Larger than any event, so that only the broker's size limit applies. The operator can raise that limit.
     ("message.max.bytes", "16777216"),
@@ -79,8 +79,8 @@ pub(super) fn create_client(client_id: &str, options: &Options) -> Result<KafkaC
     }
     config.create_with_context(CallbackContext { brokers, connection_error: Mutex::default() }).map_err(|error| {
         let reason = match error {
-            // Use only the reason. The full text of `ClientConfig` includes the setting's value, which may be
-            // the password.
+            // Use only the reason. The full text of a `KafkaError::ClientConfig` includes the setting's
+            // value, which may be the password.
             KafkaError::ClientConfig(_, reason, ..) | KafkaError::ClientCreation(reason) => reason,
             error => error.to_string(),
         };

@@ -1,5 +1,5 @@
-//! The Kafka sink. Its options exist in every build, so that a build without the `kafka` feature can explain
-//! why it refuses them.
+//! Sends events to Kafka. The options are compiled even without the `kafka` feature, so that such a build can
+//! recognize a Kafka configuration and explain why it is refused.
 
 #[cfg(feature = "kafka")]
 mod client;

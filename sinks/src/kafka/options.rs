@@ -25,9 +25,8 @@ pub const EVENT_TYPES: [&str; 12] = [
     "draw_loss",
 ];
 
-/// The event types that have no default topic, so they are sent only if a topic is configured for them. An
-/// operator who does not expect these events would not have created their topics, and a missing topic stops
-/// the sink.
+/// The event types that are sent only if a topic is configured for them. They have no default topic, because
+/// a missing topic stops the sink, and an operator who does not expect these events would not create one.
 const OPT_IN_EVENT_TYPES: [&str; 4] = ["admission", "offer", "draw_win", "draw_loss"];
 
 /// Kafka's limit on the length of a topic name.

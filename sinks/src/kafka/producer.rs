@@ -49,7 +49,8 @@ struct SharedProducerState {
     client_id: String,
     options: Options,
     current_connection: Mutex<Option<Arc<Connection>>>,
-    /// Each connection holds a clone until it has closed. See [`WaitForCloseGuard`].
+    /// Never sends. Each connection holds a clone, so the channel stays open until all connections have
+    /// closed. [`WaitForCloseGuard`] waits for that.
     keep_open_sender: std::sync::mpsc::Sender<Infallible>,
 }
 
@@ -90,9 +91,9 @@ impl Producer {
         messages: &[Message<'_>],
         stored: &mut BTreeSet<usize>,
     ) -> Result<(), SendError> {
-        // Send the first message of each key, and send the rest only after those have succeeded. Normally the
-        // broker preserves order by refusing all record batches that follow a refused one. But it does so
-        // only in a partition where it has already stored a message from this client.
+        // To keep the order, send the first message of each key, and send the rest only after those have
+        // succeeded. The broker normally keeps the order itself: after it refuses a record batch, it refuses
+        // all later ones. But it does so only in a partition that already has a message from this client.
         let mut keys = HashSet::new();
         let (first, rest): (Vec<usize>, Vec<usize>) = (0..messages.len())
             .filter(|index| !stored.contains(index))
@@ -167,7 +168,7 @@ async fn send_all(
             }
         }
     };
-    // After a timeout, the messages without a report are missing from `stored`.
+    // A timeout needs no handling here: the check of `stored` below finds the unconfirmed messages.
     let _ = timeout_at(deadline, futures_util::future::join(enqueue_all, collect_reports)).await;
     failures.extend(unqueued);
     if let Some((index, code)) =
@@ -236,8 +237,8 @@ impl Drop for Connection {
     }
 }
 
-/// Waits on drop, for a limited time, until every client has closed and dropped its sender. OpenSSL frees its
-/// global state when the process exits, which could crash a client that is still running.
+/// Waits on drop, for a limited time, until every Kafka client has closed. Otherwise a client could still be
+/// running when the process exits, and crash when OpenSSL frees its global state.
 struct WaitForCloseGuard(Mutex<std::sync::mpsc::Receiver<Infallible>>);
 
 impl Drop for WaitForCloseGuard {

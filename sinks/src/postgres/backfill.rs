@@ -110,8 +110,8 @@ impl Backfill<'_> {
                 }
                 let orders = match replica.read_archive_file(file, &erasures).await {
                     Ok(orders) => orders,
-                    // The file was rewritten and deleted. Continue with a newer snapshot, which has any
-                    // orders that moved out of the file.
+                    // The shard has rewritten its archive and deleted this file. Continue with a newer
+                    // snapshot, which has any orders that moved out of the file.
                     Err(_) if replica.snapshot().await?.archive_manifest().file(number) != Some(file) => {
                         continue 'snapshots;
                     }
@@ -137,8 +137,9 @@ impl Backfill<'_> {
         let (sender, mut receiver) = mpsc::channel(1);
         // The thread ends early if the receiver is dropped.
         let producer = spawn_blocking(move || {
-            // A product's stock can be split into lanes, one per shard. Only the shard with lane 0 writes the
-            // product's row, because only that lane has the product's settings and total stock.
+            // A product's stock can be split into lanes, one per shard. Only lane 0 has the product's
+            // settings and total stock. `merge_lane_views` returns `None` for any other lane, so only one
+            // shard writes the product's row.
             let products =
                 snapshot.product_views().filter_map(|view| engine::lanes::merge_lane_views([&view]));
             upsert_statements(&cluster, shard, sequence, products)

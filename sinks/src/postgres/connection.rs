@@ -19,9 +19,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time after which the client gives up on a transaction. The `30s` values in [`BEGIN_TRANSACTION`] and
 /// [`END_ABANDONED_TRANSACTIONS`] must equal it.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(30);
-/// Begins a transaction. A shard's Raft leader writes its events, and may freeze while it holds locks. The
-/// idle timeout is shorter than the lock timeout, so PostgreSQL ends the frozen leader's transaction before
-/// the next leader gives up waiting for those locks.
+/// Begins a transaction and sets its timeouts. Each shard's Raft leader writes that shard's events to the
+/// database, and may freeze while it holds locks. The idle timeout is shorter than the lock timeout, so
+/// PostgreSQL ends a frozen leader's transaction before the next leader gives up waiting for the locks.
 const BEGIN_TRANSACTION: &str = "BEGIN ISOLATION LEVEL READ COMMITTED;
     SET LOCAL application_name = 'flashsale sink';
     SET LOCAL idle_in_transaction_session_timeout = '5s';

@@ -125,9 +125,9 @@ impl ShardCursor {
         (self.sequence, self.replay_count) == (Some(position.sequence), position.replay_count)
     }
 
-    /// Fails if the database reflects events after `sequence`, the last event that the local replica has
-    /// applied. Such a stale replica may still have personal data that was since erased, so it must neither
-    /// backfill nor move the cursor back.
+    /// Fails if the database has events after `sequence`, the last event that the local replica has applied.
+    /// The replica is then stale, and may still have personal data that a later event erased. To keep that
+    /// data out of the database, the replica must neither backfill nor move the cursor back.
     pub(super) fn check_not_ahead_of(&self, sequence: u64) -> Result<(), Error> {
         if self.newest_sequence <= sequence {
             return Ok(());

@@ -1,4 +1,5 @@
-//! The PostgreSQL sink: a copy of products, reservations, orders and refunds in the schema `flashsale`.
+//! The PostgreSQL sink. It keeps a copy of products, reservations, orders and refunds in the schema
+//! `flashsale`.
 //!
 //! Each shard has a cursor: a row in `flashsale.cursors` that records the last applied event. Every
 //! transaction that writes rows first locks and checks the cursor. An old and a new shard leader therefore
@@ -54,8 +55,9 @@ impl Sink {
         })
     }
 
-    /// Migrates the schema, backfills the shard if necessary, and returns the sequence number after which to
-    /// write. `acknowledged` is the position up to which the cluster has recorded the events as delivered.
+    /// Prepares to write a shard's events, and returns the sequence number after which to continue. Migrates
+    /// the schema, and backfills the shard (copies its whole state) if necessary. `acknowledged` is the
+    /// position up to which the cluster has recorded the events as delivered.
     pub async fn resume(
         &self,
         writer: &WriterIdentity,
@@ -99,8 +101,8 @@ impl Sink {
     ) -> Result<(), Error> {
         let result = self.try_write(writer, after, events).await;
         if let Err(Error::MissingTable(_)) = result {
-            // If the whole schema was dropped, the migration re-creates it. Otherwise the write fails with an
-            // error that names the missing table.
+            // A table is missing. If the whole schema was dropped, re-create it, and return `CursorMoved` so
+            // that the caller starts again with `resume`. Otherwise return the error that names the table.
             let transaction = self.database.begin().await?;
             if schema::lock_and_migrate(&transaction, false).await? {
                 transaction.commit().await?;

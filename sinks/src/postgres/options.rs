@@ -47,7 +47,7 @@ pub(super) enum CertVerification {
     IssuerAndHost,
 }
 
-/// An invalid connection string. The message quotes no part of it, because any part could be a password.
+/// An invalid connection string. The message never quotes the string, because any part could be a password.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct InvalidConnectionString(String);
@@ -109,8 +109,8 @@ impl FromStr for ConnectionOptions {
             )));
         }
 
-        // URLs made for Prisma contain `schema=public`. Accept that value, although the tables are always
-        // created in the schema `flashsale`.
+        // Accept `schema=public`, because URLs made for the Prisma ORM contain it. It has no effect: the
+        // tables are always created in the schema `flashsale`.
         if find("schema").is_some_and(|schema| !["public", "flashsale"].contains(&schema)) {
             return Err(InvalidConnectionString(
                 "the tables are always in the schema flashsale; remove `schema`".to_owned(),

@@ -13,7 +13,7 @@ use tokio_postgres::types::Type;
 use super::connection::{Statement, to_bigint};
 use super::tables::{Column, TableRow};
 
-/// The tables that have a buyer's id and metadata.
+/// The tables whose rows contain a buyer's id and metadata.
 pub(super) const BUYER_TABLES: [&str; 2] = ["reservations", "orders"];
 /// The latest time that is stored: the end of the year 9999. Later times are clamped to it, because
 /// PostgreSQL cannot represent the largest `UnixMillis` values.

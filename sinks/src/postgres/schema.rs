@@ -6,7 +6,7 @@ use super::connection::{Statement, Transaction};
 /// A migration's version is its position in this list, starting at 1. Never change a released migration.
 const MIGRATIONS: [&str; 1] = [include_str!("migrations/0001_tables.sql")];
 const TABLES: [&str; 6] = ["writer", "cursors", "products", "reservations", "orders", "refunds"];
-/// The key of the advisory lock: "flashsal" in ASCII.
+/// The key of the advisory lock that serializes access to the schema: "flashsal" in ASCII.
 const ADVISORY_LOCK_KEY: i64 = i64::from_be_bytes(*b"flashsal");
 const SELECT_ENCODING_AND_TABLES: &str = "SELECT current_setting('server_encoding'),
     EXISTS (SELECT FROM pg_namespace WHERE nspname = 'flashsale'),
@@ -52,8 +52,9 @@ pub(super) async fn lock_and_migrate(transaction: &Transaction<'_>, may_repair: 
         transaction.execute_script(&format!("{sql}\n{record}")).await?;
     }
     if missing.is_some() {
-        // The new table is empty. Reset the cursors, so that every shard copies all its existing records
-        // again (a backfill). A backfill that is already running must restart.
+        // The re-created table is empty, so every shard must copy all its existing records again (a
+        // backfill). Clearing each shard's export position starts a backfill, or restarts one that is
+        // running.
         transaction
             .execute_script("UPDATE flashsale.cursors SET sequence = NULL, backfill_id = NULL")
             .await?;

@@ -71,8 +71,8 @@ impl ServerCertVerifier for SslModeVerifier {
             return Ok(ServerCertVerified::assertion());
         }
         let parsed = ParsedCertificate::try_from(certificate)?;
-        // libpq accepts a self-signed certificate as its own root, but rustls refuses a server certificate
-        // that is marked as a CA. So skip the chain check if the certificate itself is trusted.
+        // Skip the chain check if the server's certificate is itself trusted, to match libpq. A self-signed
+        // certificate is often marked as a CA, and rustls's chain check refuses such a server certificate.
         if !self.trusted_certificates.iter().any(|trusted| trusted == certificate) {
             let algorithms = self.algorithms.all;
             verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, algorithms)?;

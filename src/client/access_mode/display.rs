@@ -1,4 +1,4 @@
-//! Formats as text how buyers get access to a product group: its sale mode, waiting queue and lottery draw.
+//! Formats a product group's sale mode (open, queue or lottery draw), queue status and draw status as text.
 
 use std::time::Duration;
 
@@ -105,7 +105,7 @@ fn queue_lines(queue: QueueDetails) -> [LabeledLine; 9] {
     let QueueDetails {
         state, waiting, max_waiting, active, max_active, admitted_total, no_show_total, ..
     } = queue;
-    // A paused queue can report a `state` other than `paused`. In that case, show both.
+    // Another state, such as `sold_out`, can take precedence over `paused` in `state`. Then show both.
     let state = if queue.paused && state != "paused" { format!("{state}, paused") } else { state };
     let rate = queue.admit_per_minute.map_or("unlimited".to_owned(), |rate| format!("{rate} per minute"));
     [

@@ -66,9 +66,8 @@ pub(in crate::client) async fn run(command: Command) -> Result<(), Error> {
     }
 }
 
-/// Downloads the draw's proof to `out` or stdout, through a temporary file. The temporary file lets a
-/// download restart on another node, and keeps a failed download from printing half a proof or replacing an
-/// earlier file.
+/// Downloads the draw's proof to a temporary file, then copies it to `out` or stdout. A failed download can
+/// therefore restart on another node, and never prints half a proof or overwrites `out`.
 async fn download_proof(group: &GroupArgs, out: Option<PathBuf>) -> Result<(), Error> {
     let write_error = |path: PathBuf| |source| Error::Write { path, source };
     let mut proof = tempfile::NamedTempFile::new().map_err(write_error(std::env::temp_dir()))?;

@@ -1,8 +1,8 @@
 //! Downloads every shard of a cluster for a backup.
 //!
-//! A product's stock can be split into lanes, each on a different shard. Shards with lanes are downloaded
-//! from one consistent cut: a set of snapshots that agree on the stock transferred between them. Other shards
-//! are downloaded independently.
+//! A product's stock can be split into lanes: shares on different shards, which transfer stock to each other.
+//! The shards with lanes are downloaded from one consistent cut, a set of snapshots that agree on those
+//! transfers. Other shards are downloaded independently.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,13 +17,13 @@ use crate::client::api::ApiClient;
 use crate::client::{ApiRequest, Error};
 use crate::output;
 
-/// A download starts again from a newer snapshot if its snapshot becomes unusable. This limits the attempts.
+/// Maximum number of download attempts. Each retry starts from a newer snapshot.
 const SNAPSHOT_ATTEMPTS_MAX: u32 = 8;
-/// From this attempt on, the backup accepts that some events are missing. If event retention is short, a busy
-/// shard always deletes some events before they are downloaded.
+/// The first attempt that accepts a gap in a shard's events instead of retrying. Retries may never close the
+/// gap: if event retention is short, a busy shard always deletes some events before they are downloaded.
 const EVENT_GAP_ATTEMPTS_MAX: u32 = 3;
-/// Delay before the next attempt when the leader still has to rewrite a file of archived orders. It is
-/// multiplied by the number of attempts so far.
+/// Delay before the next attempt if the shard's leader is about to rewrite a file of archived orders. The
+/// delay is multiplied by the number of attempts so far.
 const ARCHIVE_REWRITE_DELAY: Duration = Duration::from_secs(1);
 /// Delay before the next cut, so that stock transfers between lanes can finish.
 const CUT_RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -116,8 +116,8 @@ impl<'a> BackupDownload<'a> {
             let snapshot = download.download_snapshot(snapshot_name).await?;
             snapshots.push((download, snapshot));
         }
-        // If the leader still has to rewrite one archive file, download the other files anyway. The next
-        // attempt is then short, so another file is less likely to need a rewrite in the meantime.
+        // An archive file is outdated if the leader has rewritten it or is about to. Download the other files
+        // even then. That keeps the next attempt short, so fewer files become outdated during it.
         let mut outdated_file = None;
         for (download, snapshot) in &snapshots {
             outdated_file = download

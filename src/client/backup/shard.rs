@@ -36,8 +36,8 @@ pub(super) enum JournalOutcome {
 }
 
 impl ShardDownload<'_> {
-    /// Downloads the named snapshot, or a new snapshot if `name` is `None`. Also removes the events that were
-    /// downloaded for an earlier snapshot.
+    /// Downloads the snapshot that the cluster already took under `name`, or a new snapshot if `name` is
+    /// `None`. Also removes the events that were downloaded for an earlier snapshot.
     pub(super) async fn download_snapshot(&self, name: Option<String>) -> Result<VerifiedSnapshot, Error> {
         let (shard, journal) = (self.shard, self.out_dir.join(manifest::journal_dir(self.shard)));
         if journal.exists() {
@@ -68,8 +68,9 @@ impl ShardDownload<'_> {
         snapshot: &VerifiedSnapshot,
     ) -> Result<Option<String>, Error> {
         let path_of = |id| manifest::archive_path(self.shard, id);
-        // If some of a file's orders were moved back to memory (`restored_positions`), the leader is about to
-        // rewrite the file. Skip it: until then, it may contain the id of a buyer whose data was erased.
+        // Skip a file if some of its orders were moved back to memory (`restored_positions`). The leader is
+        // about to rewrite such a file. Until then, the file may contain the id of a buyer whose data was
+        // erased.
         let (current, outdated): (Vec<_>, Vec<_>) =
             snapshot.archive_files.iter().partition(|file| file.restored_positions.is_empty());
         let mut outdated = outdated.first().map(|file| node::archive::file_name(file.id));
@@ -157,7 +158,7 @@ impl ShardDownload<'_> {
         Ok(JournalOutcome::Downloaded)
     }
 
-    /// Downloads a response of at most a few megabytes into memory. Error messages refer to it as `what`.
+    /// Downloads a response of at most a few megabytes into memory. Error messages call it `description`.
     async fn fetch_bytes(&self, call: &ApiRequest, description: &str) -> Result<Vec<u8>, Error> {
         let path = self.out_dir.join(DOWNLOAD_FILE);
         let downloaded = self.api.download(call, &path).await.map_err(|error| match error {

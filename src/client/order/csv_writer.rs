@@ -64,9 +64,9 @@ fn parse_delimiter(text: &str) -> Result<u8, &'static str> {
     }
 }
 
-/// Counts metadata keys in bounded memory with the Misra-Gries algorithm, because buyers can send any number
-/// of distinct keys. An order has at most 50 keys, so a count is too low by less than 1% of the number of
-/// orders.
+/// Counts metadata keys approximately, with the Misra-Gries algorithm. Memory must be bounded, because buyers
+/// can send any number of distinct keys. With `COUNTED_KEYS_MAX` counters and at most 50 keys per order, each
+/// count is too low by less than 1% of the number of orders.
 #[derive(Default)]
 pub(super) struct MetadataKeyCounts(BTreeMap<String, u64>);
 

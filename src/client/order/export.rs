@@ -67,8 +67,8 @@ struct OrderExport {
 }
 
 impl OrderExport {
-    /// Fails if the product group that `--group` names has no products. A mistyped group would otherwise look
-    /// like a sale without orders.
+    /// Fails if the product group that `--group` names has no products. Without this check, a mistyped group
+    /// name would produce an empty export instead of an error.
     async fn check_group_has_products(&self) -> Result<(), Error> {
         let Some(group) = &self.filter.group else { return Ok(()) };
         let request =
@@ -93,8 +93,8 @@ impl OrderExport {
         mut options: csv_writer::CsvOptions,
         zone: Option<TimeZone>,
     ) -> Result<u64, Error> {
-        // The header row is written first, but its metadata columns depend on all orders. Reading the orders
-        // twice avoids holding them in memory.
+        // The header row needs a column for each common metadata key, so a first pass over the orders counts
+        // the keys. Reading the orders twice avoids holding them in memory.
         if options.metadata_keys.is_empty() {
             let mut counts = MetadataKeyCounts::default();
             self.for_each_order(|order, _, _| {

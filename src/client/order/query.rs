@@ -84,8 +84,8 @@ impl OrderFilter {
     }
 }
 
-/// Fetches an API list page by page. Page cursors are valid on every node, so it can continue on another node
-/// after a failure.
+/// Fetches an API list page by page. Page cursors are valid on every node, so paging can continue on another
+/// node after a failure.
 pub(super) struct Paginator<'a> {
     api: &'a ApiClient,
     first_request: ApiRequest,
@@ -113,7 +113,7 @@ impl Paginator<'_> {
         items.collect::<Result<_, _>>().map(Some).map_err(|error| invalid(error.to_string()))
     }
 
-    /// Sends `call`, retrying on 429. Read-only tokens are rate-limited by IP address, and fetching a long
+    /// Sends `request`, retrying on 429. Read-only tokens are rate-limited by IP address, and fetching a long
     /// list exceeds the default limit.
     async fn fetch(&self, request: ApiRequest) -> Result<ApiResponse, Error> {
         for _ in 0..RATE_LIMIT_RETRIES_MAX {

@@ -50,7 +50,8 @@ pub(crate) struct UpdateArgs {
     /// Read the changes from a JSON file: a body of `PATCH /v1/products/ID`.
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
-    /// The number of lanes cannot be changed. This flag exists only so that the command can say so.
+    /// The number of lanes (shards that share the stock) cannot be changed. This flag exists only so that the
+    /// command can say so.
     #[arg(long, value_name = "COUNT", hide = true)]
     lanes: Option<u16>,
     #[command(flatten)]
@@ -86,7 +87,7 @@ impl IfMatchArgs {
 pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
     let mut body = build_body(&args.fields, args.file.as_deref())?;
     let input = body.clone();
-    // Older servers reject the read-only fields that `product show --json` prints.
+    // Remove the read-only fields that `product show --json` prints, because older servers reject them.
     if let Some(fields) = body.as_object_mut() {
         fields.retain(|name, _| !product::READ_ONLY_FIELDS.contains(&name.as_str()));
     }

@@ -126,7 +126,7 @@ impl ProductFieldArgs {
         self.schedule.apply_to_body(&mut body)?;
         for field in self.clear.iter().filter_map(ClearableField::to_possible_value) {
             let flag = field.get_name();
-            // Mutable indexing inserts a null for a missing key, and that null is what clears the field.
+            // Indexing `body` mutably inserts a null for a missing key. The API clears a field that is null.
             if !body[flag.replace('-', "_")].take().is_null() {
                 return Err(Error::Usage(format!(
                     "--{flag} conflicts with --clear {flag}; pass one of them"
@@ -148,7 +148,8 @@ impl SaleScheduleArgs {
             body[field] = match parse_time(text, self.timezone.as_ref()) {
                 _ if text.eq_ignore_ascii_case(unset_keyword) => Value::Null,
                 Ok(time) => time.to_string().into(),
-                // The API accepts the last day of the year 9999, which is beyond jiff's range.
+                // Pass the text on unchanged if only jiff rejects it. The API accepts the last day of the
+                // year 9999, which is beyond jiff's range.
                 Err(_) if humantime::parse_rfc3339(text).is_ok() => text.into(),
                 Err(error) => return Err(Error::Usage(format!("{field}: {error}"))),
             };

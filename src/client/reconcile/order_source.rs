@@ -9,8 +9,8 @@ use serde::Deserialize;
 
 use crate::client::{ApiClient, ApiRequest, Error, ListPage, Order, Refund};
 
-/// How long after its deadline an open payment counts as in progress rather than stuck. This leaves time for
-/// several tries to cancel it, because the cluster retries a failed provider call at least once a minute.
+/// How long after its deadline an open payment still counts as in progress rather than stuck. The cluster
+/// cancels an overdue payment and retries a failed call at least once a minute, so this allows several tries.
 const CANCEL_GRACE: Duration = Duration::from_secs(15 * 60);
 
 /// The payment-related fields of a reservation.
@@ -83,9 +83,8 @@ async fn get_optional<T: serde::de::DeserializeOwned>(
 /// Lists the orders paid through the provider and created at or after `read_from`, newest first. Times are in
 /// Unix seconds.
 ///
-/// The caller also reads the provider's payments from `read_from`. A payment precedes its order, so the
-/// payment of an early order may be missed. Only orders created at or after the later time `check_from` may
-/// therefore be reported as unpaid.
+/// Only orders created since the later time `check_from` are checked for a missing payment. An older order
+/// may have been paid before `read_from`, and the caller does not fetch those payments.
 pub(super) async fn list_paid_orders(
     api: &ApiClient,
     read_from: u64,

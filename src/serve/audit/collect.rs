@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{ShardReports, build_report, highest_common_hash_index, lanes};
 
-/// Maximum polls while waiting for the replicas to have a state hash at the same log index.
+/// Maximum polls while waiting until the replicas have hashed their state at the same log index.
 const POLLS_MAX: u32 = 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum number of times that one audit recounts a shard's state.
@@ -30,8 +30,8 @@ pub(in crate::serve) async fn run(node: &Node, product: Option<&ProductId>) -> A
     let shard_count = node.config().shard_count;
     let shards = match product {
         None => audit_shards(node, (0..shard_count).map(ShardId).collect(), None).await,
-        // Take the number of lanes from the first lane's audit, because the product cache may not have it
-        // yet.
+        // Audit the first lane to learn the number of lanes. This node's product cache may not know that
+        // number yet.
         Some(product) => {
             let mut shards = vec![audit_shard(node, product.shard(shard_count), Some(product)).await];
             let count =
@@ -64,9 +64,9 @@ async fn audit_shards(
     join_all(shards.into_iter().map(|shard| audit_shard(node, shard, product))).await
 }
 
-/// Collects the voters' audit reports. State hashes can be compared only at the same log index, so the audit
-/// runs up to `RECOUNTS_MAX` times until the reports share an index. An audit is slow, so cheap status polls
-/// first wait for lagging replicas.
+/// Collects the voters' audit reports. Each report has hashes of the replica's state, which can be compared
+/// only at the same log index. The audit therefore runs up to `RECOUNTS_MAX` times, until the reports share
+/// an index. An audit is slow, so this first polls the replicas' status until they have caught up.
 async fn audit_shard(node: &Node, shard: ShardId, product: Option<&ProductId>) -> ShardReports {
     for _ in 1..POLLS_MAX {
         if can_compare_hashes(&voter_reports(node, shard, false, None).await.reports) {
@@ -105,11 +105,11 @@ fn can_compare_hashes(reports: &[ReplicaReport]) -> bool {
 
 /// Returns a violation if the lanes have gained or lost units.
 ///
-/// A total that differs from the product's total stock is always a violation.
+/// It is always a violation if the lanes' units do not add up to the product's total stock.
 ///
 /// Lanes that were read at different instants can disagree about a stock transfer or a product edit. A
-/// disagreement is a violation only if two consecutive rounds of reads return the same state, which proves
-/// that all lanes were in that state at one instant between the rounds.
+/// disagreement is a violation only if two consecutive rounds of reads return the same state. Equal rounds
+/// prove that all lanes were in that state at one instant between the rounds.
 async fn check_lane_totals(
     node: &Node,
     product: &ProductId,

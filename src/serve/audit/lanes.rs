@@ -36,8 +36,8 @@ pub(super) fn lane_count(lanes: &[AuditedLane<'_>]) -> u16 {
     lanes.first().map_or(1, |lane| u16::try_from(lane.view.links.len()).unwrap_or(u16::MAX))
 }
 
-/// Returns whether units were ever sent to a lane that was not audited. All units start in lane 0, so a lane
-/// that was never sent any, such as a lane that is still being created, is known to be empty.
+/// Returns whether units were ever sent to a lane that was not audited. All units start in lane 0, so any
+/// other lane is empty until units are sent to it. For example, a lane that is still being created is empty.
 fn has_units_in_unaudited_lane(lanes: &[AuditedLane<'_>]) -> bool {
     let is_unaudited = |index: usize| lanes.iter().all(|lane| usize::from(lane.view.lane) != index);
     let mut links = lanes.iter().flat_map(|lane| lane.view.links.iter().enumerate());

@@ -35,6 +35,7 @@ pub(super) struct KafkaDestination {
 /// duplicated.
 struct FailedBatch {
     after: ConsumerPosition,
+    /// The number of events just before the batch that were deleted before they could be delivered.
     missed: u64,
     /// Indexes of the stored messages within the batch's messages.
     stored: BTreeSet<usize>,
@@ -101,8 +102,8 @@ impl KafkaDestination {
         }
     }
 
-    /// Returns the messages of `batch`. Appending events to a batch only appends messages, so the indexes in
-    /// a [`FailedBatch`] stay valid.
+    /// Builds the messages of `batch`. A retried batch may have more events at its end. Their messages come
+    /// last, so the indexes in a [`FailedBatch`] stay valid.
     fn messages<'a>(
         &'a self,
         batch: &'a EventBatch,
@@ -169,9 +170,9 @@ impl KafkaDestination {
 
 /// Returns the reservation's id if `event` is the creation of a hold.
 ///
-/// An edit of the hold in the millisecond of its creation looks like a second creation. Within a batch,
-/// `messages` drops such a duplicate. Across batches, the consumer can drop it, because both messages use the
-/// reservation's id as their CloudEvents id.
+/// A creation is recognized by its timestamp, so an edit of the hold in the same millisecond looks like a
+/// second creation. Within a batch, `messages` drops such a duplicate. Across batches, the Kafka consumer can
+/// drop it, because both messages use the reservation's id as their CloudEvents id.
 fn created_hold_id(event: &Event) -> Option<ReservationId> {
     let EventPayload::Reservation(hold) = &event.payload else { return None };
     let is_new = hold.status == ReservationStatus::Held
@@ -212,8 +213,8 @@ impl EventDestination for KafkaDestination {
         Err(delivery_error(error))
     }
 
-    /// Handles events that were deleted before delivery. Returns `true`, so that delivery skips them at once.
-    /// Kafka gets no message about the gap, so there is no reason to wait for a later event.
+    /// Called when events were deleted before delivery. Kafka is not told about them, so this returns `true`
+    /// to skip them at once.
     async fn report_missed(
         &self,
         _: ShardId,

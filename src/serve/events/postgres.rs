@@ -1,4 +1,5 @@
-//! Makes the PostgreSQL sink a destination for shard events, and lets the sink read this node's replicas.
+//! Delivers shard events to PostgreSQL through a [`Sink`]. Also lets the sink read this node's replicas, from
+//! which it fills the database when events are missing.
 
 use std::sync::{Arc, Weak};
 
@@ -13,8 +14,8 @@ pub(super) struct PostgresDestination {
     name: String,
     sink: Sink,
     node: Weak<Node>,
-    /// Identifies this cluster and sink to the database. Set once the local replica of shard 0 is
-    /// initialized.
+    /// Identifies this cluster and sink to the database. It is derived from a secret in shard 0, so it is
+    /// unset until this node knows that secret.
     writer_identity: OnceCell<WriterIdentity>,
 }
 
@@ -86,6 +87,7 @@ impl EventDestination for PostgresDestination {
         after: ConsumerPosition,
         _missed: u64,
     ) -> Result<bool, DeliveryError> {
+        // An empty write signals missed events, so the next `resume` copies the shard's state instead.
         let write = self.sink.write(self.writer_identity().await?, sink_position(shard, after), &[]);
         Box::pin(write).await.map(|()| false).map_err(|error| self.delivery_error(error))
     }

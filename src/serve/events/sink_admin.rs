@@ -1,5 +1,5 @@
-//! Implements the admin API for event consumers (webhooks, PostgreSQL and Kafka). It reports their delivery
-//! status and replays events to them.
+//! Implements the admin API that reports the delivery status of event consumers (webhooks, PostgreSQL and
+//! Kafka) and replays events to them. The API calls a consumer a sink.
 
 use std::sync::Weak;
 use std::time::Instant;
@@ -55,7 +55,7 @@ impl SinkAdmin for NodeSinkAdmin {
     }
 }
 
-/// Combines a consumer's statuses, which are indexed by shard.
+/// Combines a consumer's per-shard statuses into one. `statuses` is indexed by shard.
 fn summarize(consumer: &Consumer, statuses: Vec<&ConsumerStatus>) -> SinkStatus {
     let shards = (0..).zip(&statuses).map(|(shard, status)| SinkShardStatus {
         shard,

@@ -54,9 +54,9 @@ impl EventDestination for WebhookDestination {
     }
 }
 
-/// Appends two counts to `id`, each only if it is not zero: how often an operator has replayed this webhook's
-/// events, and how many events were deleted before they could be delivered. A receiver that deduplicates by
-/// id therefore does not discard a replayed batch or a notice of missed events.
+/// Extends `id` so that a receiver that deduplicates by id does not discard a replayed batch or a notice of
+/// missed events. Each of two counts is appended if it is not zero: how often an operator has replayed this
+/// webhook's events, and how many events were deleted before they could be delivered.
 fn delivery_id(mut id: String, start_position: ConsumerPosition, missed_count: u64) -> String {
     if start_position.replay_count > 0 {
         id += &format!("_r{}", start_position.replay_count);

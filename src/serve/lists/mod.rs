@@ -28,8 +28,8 @@ use worker::{InMemoryOrdersPage, ListRequest, ListWorker, PageRequest, PageScope
 /// Maximum queued page requests. A page takes tens of microseconds.
 const QUEUED_REQUESTS_MAX: usize = 1_024;
 const QUEUE_FULL_MESSAGE: &str = "too many list requests are queued";
-/// Maximum orders of one buyer that are read directly from a shard. If the buyer has more, the page comes
-/// from the worker thread's index.
+/// Maximum number of one buyer's orders that are read directly from a shard. If the buyer has more, the page
+/// comes from the worker thread's index.
 const BUYER_ORDERS_MAX: usize = 1_000;
 /// How long a page is retried while the on-disk archive of old orders is not readable.
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -61,8 +61,8 @@ impl ListCache {
         self.is_stale.store(true, Ordering::Release);
     }
 
-    /// Returns the node for brief use. Callers must drop it before they wait for the worker, so that the node
-    /// can stop while the worker builds its index.
+    /// Returns the node. Callers must drop this reference before they wait for the worker. The worker may be
+    /// busy building its index, and the node cannot stop while a reference exists.
     fn node(&self) -> Result<Arc<Node>, ListsUnavailable> {
         self.node.upgrade().ok_or_else(|| unavailable("the node is stopping"))
     }
@@ -71,8 +71,8 @@ impl ListCache {
     fn shards_for<S>(&self, filter: &ListFilter<S>) -> Result<(PageScope, Vec<ShardId>), ListsUnavailable> {
         let node = self.node()?;
         let shard_count = node.config().shard_count;
-        // The number of shards that share a product's stock never changes, so a stale cached product is
-        // enough.
+        // The cached product may be stale. That is harmless, because the number of shards that share its
+        // stock (`lane_count`) never changes.
         let shards: Vec<ShardId> =
             match filter.product.as_ref().and_then(|id| node.product_cache().product(id)) {
                 Some(product) => (0..product.terms.lane_count)
@@ -97,8 +97,8 @@ impl ListCache {
         page.await.map_err(|_| unavailable("the lists could not be built"))
     }
 
-    /// Merges the local shards' in-memory orders with their archived orders. A retry may succeed after
-    /// `ArchiveUnavailable`, because it reads a newer state of the shards.
+    /// Merges the local shards' in-memory orders with their archived orders. After `ArchiveUnavailable`, a
+    /// retry may succeed, because the retry reads a newer state of the shards.
     async fn try_local_orders(
         &self,
         scope: &PageScope,

@@ -23,7 +23,8 @@ const REQUEST_STAGES: [RequestStage; 6] = [
     ("confirm", |stats| &stats.leadership_check_us),
 ];
 
-/// Writes stage latencies, backlog, batch sizes, clock spread, frozen products, payment alarms and disputes.
+/// Writes the metrics of request processing, such as the latency of each stage, the backlog and batch sizes.
+/// Also writes the spread of the nodes' clocks, and the counts of product and payment problems.
 pub(super) fn write_request_metrics(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
     let stages = REQUEST_STAGES.iter().flat_map(|(stage, histogram)| {
         let labels = |shard: ShardId| [("shard", shard.to_string()), ("stage", (*stage).to_owned())];
@@ -61,8 +62,8 @@ pub(super) fn write_request_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
     });
     let help = "Open payment alarms, by kind";
     writer.write_labeled_gauge("flashsale_payment_alarms", help, alarms)?;
-    // Disputes stay open for weeks, so they have their own metric. As part of `flashsale_payment_alarms` they
-    // would trigger the alert that pages an operator.
+    // Disputes have their own metric, because `flashsale_payment_alarms` triggers an alert that pages an
+    // operator. A dispute normally stays open for weeks, and must not keep that alert firing.
     let disputes = series_by_shard(node, |stats| *stats.alarms().disputed);
     writer.write_labeled_gauge("flashsale_disputes_open", "Orders with an open dispute", disputes)
 }

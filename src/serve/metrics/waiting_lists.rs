@@ -119,9 +119,9 @@ impl ProductGroup<'_> {
         self.view.draw.as_ref().filter(|draw| draw.progress.phase != DrawPhase::Purged)
     }
 
-    /// Returns how long the draw has been overdue to leave `phase`, or 0 if it is in another phase. A
-    /// `Closed` draw waits from its closing time. A `Committed` draw waits from the time when the randomness
-    /// beacon's value is due. Returns `None` if the product group has no draw.
+    /// Returns how long the draw has waited in `phase`, or 0 if it is in another phase. A `Closed` draw waits
+    /// from its closing time until the hash of its entries is recorded. A `Committed` draw waits for the
+    /// randomness beacon's value, from the time when that is due. Returns `None` if there is no draw.
     fn wait_seconds(&self, phase: DrawPhase) -> Option<u64> {
         let DrawView { settings, progress, .. } = self.draw()?;
         let since = if phase == DrawPhase::Closed { settings.closes_at } else { settings.beacon.due_at };

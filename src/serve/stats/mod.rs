@@ -22,8 +22,8 @@ use tokio::task::spawn_blocking;
 /// Minimum time for which a result is cached. It is shorter than the usual poll interval of one second, so
 /// that a lone client gets a new result at each poll.
 const CACHE_TTL_MIN: Duration = Duration::from_millis(400);
-/// How long a result is cached for each product that it covers. Summing takes about a microsecond per
-/// product, so it uses 1% of a CPU however large the catalog is.
+/// Cache lifetime per product that a result covers. Summing the totals takes about a microsecond per product,
+/// so refreshing the cache uses about 1% of a CPU however large the catalog is.
 const CACHE_TTL_PER_PRODUCT: Duration = Duration::from_micros(100);
 const CACHED_GROUPS_MAX: usize = 256;
 

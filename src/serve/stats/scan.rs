@@ -1,5 +1,5 @@
-//! Computes sale totals from the product cache. A scan takes time in proportion to the number of products, so
-//! it must run on a blocking thread.
+//! Computes stock and sales totals from the node's in-memory cache of products. A scan takes time in
+//! proportion to the number of products, so it must run on a blocking thread.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -12,7 +12,8 @@ use gateway::backend_api::{GroupTotals, SaleTotals};
 use node::product_cache::ProductCache;
 
 const LISTED_GROUPS_MAX: usize = 100;
-/// Products read from the cache at a time. Each read holds a lock that blocks the shards.
+/// Products read from the cache at a time. It is small because the shards cannot update the cache during a
+/// read.
 const PAGE_SIZE: usize = 256;
 /// The status of a product group is the first status in this list that any of its products has.
 const STATUS_ORDER: [ProductStatus; 7] = [
@@ -114,7 +115,8 @@ fn most_active_groups(mut groups: Vec<GroupTotals>) -> Vec<GroupTotals> {
         // The statuses up to `SoldOut` have the same rank, so that a group keeps its place when it sells out
         // or pauses.
         let stage = status_rank(group.status).max(status_rank(ProductStatus::SoldOut));
-        // `version` sums the products' change counters. Each counter starts at 1, which is not activity.
+        // `version` sums the products' change counters. Each counter starts at 1, so subtract the product
+        // count.
         (stage, Reverse(group.stock.version.saturating_sub(group.product_count)))
     };
     let compare_groups =

@@ -26,7 +26,7 @@ pub(super) struct DrawSale<'a> {
     pub(super) round_due_at: SystemTime,
 }
 
-/// What the buyers know before the result.
+/// What the buyers know before the winners are drawn.
 pub(super) struct DrawObservations {
     /// The buyer id for each ticket (the public id of an entry).
     buyers_by_ticket: BTreeMap<Ticket, String>,
@@ -143,8 +143,8 @@ impl<'a> DrawSale<'a> {
         ranking
     }
 
-    /// Returns how `events` break these rules: each entry wins or loses once, in `ranking` order, and only
-    /// winners get a reservation.
+    /// Checks `events` and describes each violation. Every lottery entry must win or lose exactly once, in
+    /// `ranking` order, and only winners may get a reservation.
     pub(super) fn violations(&self, ranking: &[String], events: &[Value]) -> Vec<String> {
         let (winners, losers) = ranking.split_at(UNIT_COUNT);
         let events = event_types_and_buyers(events, &self.product);

@@ -29,8 +29,8 @@ const JOIN_PERIOD: Duration = Duration::from_secs(4);
 const ARRIVAL_WINDOW_MS: u64 = 2_500;
 /// Interval between a buyer's status polls. It stays within the server's limit of five polls per second.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// Maximum random delay of a kill after its scheduled time. The delay varies which part of an operation, such
-/// as opening the queue, the kill interrupts.
+/// Maximum random delay between a leader kill's scheduled time and the kill. The delay makes kills interrupt
+/// an operation, such as opening the queue, at different points.
 const KILL_DELAY_MS_MAX: u64 = 40;
 
 #[tokio::test]
@@ -90,7 +90,7 @@ async fn run_sale(cluster: &mut Cluster, beacon: &TestBeacon, number: u16) -> u3
 /// Kills the leader of the product's shard just after `time`, and restarts it.
 async fn kill_leader(cluster: &mut Cluster, product: &str, time: SystemTime, rng: &mut TestRng) {
     let remaining = |time: SystemTime| time.duration_since(SystemTime::now()).unwrap_or_default();
-    // Finding the leader takes several requests, so it starts early.
+    // Start looking for the leader shortly before `time`, because that takes several requests.
     let_time_pass(remaining(time - Duration::from_millis(100))).await;
     let leader = cluster.leader_of(product).await;
     let_time_pass(remaining(time + Duration::from_millis(rng.below(KILL_DELAY_MS_MAX)))).await;

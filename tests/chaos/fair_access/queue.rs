@@ -1,4 +1,5 @@
-//! Tests a sale with a queue. Buyers join before or after it opens, and then buy, leave or never return.
+//! Tests a sale with a queue (waiting room). Buyers join the queue before or after it opens. Once admitted,
+//! they buy, leave or do nothing.
 //!
 //! Early buyers join before the opening and are shuffled when the queue opens. The queue stays paused until
 //! each of them has seen a position, and nobody leaves while waiting. The buyers must therefore be admitted
@@ -98,15 +99,15 @@ impl<'a> QueueSale<'a> {
             let_time_pass(POLL_INTERVAL).await;
             if rng.below(10) == 0 {
                 // Try to reserve while still waiting. If this succeeds, the buyer must have just been
-                // admitted, which `violations` checks against the events.
+                // admitted. [`Self::violations`] checks that in the server's events.
                 let response = client.call(rng, &reserve_request).await;
                 assert!(
                     response.status == 201 || response.str_field("code") == "not_admitted",
                     "{response:?}"
                 );
             }
-            // Joining again must return the same place. Test this only before admissions start, because a
-            // later join could replace an expired admission with a new place.
+            // Joining again must return the same place. Test this only before admissions start: a buyer whose
+            // admission has expired would get a new place by joining again.
             let joins_again = self.buyers_with_position.get() == 0 && rng.below(4) == 0;
             place = client
                 .call_expecting_success(rng, &request(if joins_again { Method::POST } else { Method::GET }))

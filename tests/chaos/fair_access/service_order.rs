@@ -1,9 +1,9 @@
-//! Checks that a queue or waitlist served each buyer whose join it acknowledged exactly once, and in order.
+//! Checks that a queue or waitlist serves its buyers in order, and serves each acknowledged buyer once.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-/// What a buyer knows about an acknowledged entry.
+/// What a buyer knows after the server acknowledged the buyer's request to join.
 pub(super) struct AcknowledgedEntry {
     pub(super) buyer: String,
     /// When the join request was first sent. `None` if the buyer may have joined before the queue opened: the

@@ -8,8 +8,8 @@ use cluster::{Cluster, ClusterSettings, Product, ReservationRequest, let_time_pa
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// Time that the buyer waits before retrying on another node. It must be long enough that the paused node
-/// notices, when it resumes, that it was paused.
+/// Time that the buyer waits before retrying on another node. The paused node rejects the waiting request
+/// only if it detects its own pause, so this time must be long enough for that detection.
 const CLIENT_TIMEOUT: Duration = Duration::from_millis(300);
 
 #[tokio::test]

@@ -13,8 +13,8 @@ const SHARD: u16 = 0;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Time allowed for the load to fill a segment of the write-ahead log on a busy machine.
 const SEGMENT_FILL_TIMEOUT: Duration = Duration::from_secs(60);
-/// Number of holds that the paused follower misses, enough to disqualify it as the target of a leadership
-/// transfer.
+/// Number of holds that a paused follower must miss, so that it is too far behind to be chosen for a
+/// leadership transfer.
 const MISSED_HOLD_COUNT: u32 = 100;
 /// Number of holds that fills more than two 2 MiB segments. Each hold is its own log entry and takes at least
 /// one 4 KiB page.
@@ -22,8 +22,8 @@ const HOLDS_MAX: u64 = 1_100;
 
 #[tokio::test]
 async fn full_disk_transfers_leadership_then_exits_without_data_loss() {
-    // This test takes no snapshot, but the log can still free a segment by rewriting the segment's live
-    // entries. Use small segments, so that they quickly fill with live entries and cannot be freed.
+    // The log must run out of segments. Even without a snapshot, it can free a segment by copying the entries
+    // that are still needed. Small segments quickly fill with such entries and cannot be freed.
     let profile =
         LoadProfile { buyer_count: 48, pause: Duration::from_millis(150), ..LoadProfile::default() };
     let (mut cluster, disk, product) = start_with_small_disk(1 << 20).await;
@@ -81,7 +81,8 @@ async fn node_with_full_disk_leads_when_no_other_can() {
     let (mut cluster, disk, product) = start_with_small_disk(2 << 20).await;
     cluster.api.put_product(&product).await;
     let product_id = product.id;
-    // Send holds one at a time, so that the last segment does not fill before the test ends.
+    // Send holds one at a time. Node 1 exits once its last log segment is full, and that must not happen
+    // here.
     let mut hold_count = 0;
     disk.fill();
     while low_disk_gauge(&cluster).await != Some(1) {
@@ -118,7 +119,7 @@ async fn node_with_full_disk_leads_when_no_other_can() {
 /// Starts a cluster in which node 1 has a disk that can be filled. Node 1 leads the returned product's shard.
 async fn start_with_small_disk(segment_bytes: u32) -> (Cluster, SmallDisk, Product) {
     let mut cluster = Cluster::prepare(ClusterSettings { segment_bytes, ..ClusterSettings::default() });
-    // Large enough that the load does not fill the disk while a test waits for the node to report free space.
+    // The disk is large enough that the load alone does not fill it while a test waits for free space.
     let disk = SmallDisk::mount(&cluster.data_dir(1), "256m");
     cluster.node(1).set_launcher(disk.wrapper_command());
     cluster.start_all().await;

@@ -16,8 +16,8 @@ use openraft::storage::{RaftLogReader, RaftLogStorage};
 use raft::disk::RealDisk;
 use raft::log::{Log, Options};
 
-/// Offset of the log byte to corrupt. It is in the third or fourth frame (unit of writing), or earlier if the
-/// first frames are long. It is never in the last frame, where damage would count as a torn write.
+/// Offset of the Raft log byte to corrupt. The log is written in frames. This byte is in one of the first
+/// four, and never in the last frame, where damage would count as a torn write.
 const CORRUPT_BYTE_OFFSET: u64 = 3 * 4_096 + 1_000;
 /// The shard for which `append_torn_frame` writes a partial frame.
 const SHARD: u16 = 0;

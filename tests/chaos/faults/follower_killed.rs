@@ -113,8 +113,8 @@ async fn sell_until_purged(
     })
     .await;
     let records = load.stop().await;
-    // The leader may postpone the purge until a send to the dead follower fails, so wait for the purge
-    // itself.
+    // A snapshot does not prove that the log is purged: the leader may postpone the purge until a send to the
+    // dead follower fails.
     cluster.node(leader).wait_for_log("purge log").await;
     records
 }

@@ -22,8 +22,8 @@ const HANDOVER_TIME_MAX: Duration = Duration::from_secs(4);
 
 #[tokio::test]
 async fn node_fails_readiness_before_closing_and_logs_stop_last() {
-    // After SIGTERM, the node keeps serving for `drain_notice`. Four seconds is long enough that the other
-    // nodes would hand leadership back to it if they mistook it for healthy.
+    // After SIGTERM, the node gives up leadership but keeps serving for `drain_notice`. The other nodes must
+    // not hand leadership back to it. Four seconds is long enough for that mistake to show.
     let limits_toml = "drain_notice = \"4s\"\n";
     let mut cluster =
         Cluster::start(ClusterSettings { limits_toml, ..ClusterSettings::whole_machine() }).await;

@@ -23,7 +23,7 @@ pub(crate) struct GrantedHold {
 }
 
 /// Concurrently reserves one unit of `product` for each buyer number in `buyer_numbers`, trying `node` first.
-/// `duration` must equal the time for which the product's holds last.
+/// `duration` must equal the product's configured hold duration.
 pub(crate) async fn reserve_for_buyers(
     api: &Api,
     node: u64,

@@ -1,4 +1,4 @@
-//! Pauses the Raft leader's process under load until another node leads, then resumes it with stale state.
+//! Pauses the Raft leader's process under load until another node leads, then resumes the old leader.
 
 use std::time::{Duration, Instant};
 

@@ -44,7 +44,8 @@ async fn node_is_rejected_until_its_directory_is_restored() {
 #[tokio::test]
 async fn node_with_outdated_data_exits_and_refuses_to_restart() {
     let mut cluster = Cluster::start(ClusterSettings::default()).await;
-    // Use a shard that node 2 does not lead, so that the leader remembers what node 2 acknowledged.
+    // Use shard 0, which node 2 does not lead. Its leader survives when node 2 is killed, and so remembers
+    // which entries node 2 acknowledged.
     let load = BuyerLoad::start(&cluster, Product::on_shard(0, "shoe", 1_000), LoadProfile::default()).await;
     load.wait_for_reserved_units(20).await;
     cluster.kill(&[2]);

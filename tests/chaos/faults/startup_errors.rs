@@ -46,8 +46,8 @@ async fn prefault_failure_does_not_prevent_startup() {
     let mut cluster = Cluster::prepare(ClusterSettings::light_load());
     cluster.node(1).set_env("FLASHSALE__STORAGE__PREFAULT_BYTES", 1_u64 << 30);
     let cases = [
-        // `ulimit -d` takes KiB, so the memory limit is 1.25 GiB. The node may prefault (touch in advance)
-        // three quarters of the amount above 1 GiB, which is 192 MiB.
+        // `ulimit -d` takes KiB, so the memory limit is 1.25 GiB. The node limits prefaulting (touching
+        // memory in advance) to three quarters of its memory above 1 GiB: 0.75 * 256 MiB = 192 MiB.
         (r#"ulimit -d 1310720 && exec "$@""#, "prefaulting only 201326592 bytes"),
         (r#"MIMALLOC_PURGE_DELAY=10 exec "$@""#, "start the node with MIMALLOC_PURGE_DELAY=-1"),
     ];

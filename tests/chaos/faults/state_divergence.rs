@@ -12,7 +12,7 @@ use raft::disk::RealDisk;
 use raft::log::{Log, Options};
 use raft::types::{Entry, Payload, RaftTypes};
 
-/// The shard whose preferred leader is node 1.
+/// A shard that node 1 leads whenever it can.
 const SHARD: u16 = 0;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 const MISMATCH_MESSAGE: &str = "replica states differ at log index";

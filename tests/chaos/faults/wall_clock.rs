@@ -13,7 +13,8 @@ use super::hold_helpers::{GrantedHold, assert_expire_on_time, poll_until_expired
 
 /// The node with the skewed clock.
 const SKEWED_NODE: u64 = 2;
-/// The shard whose preferred leader is the skewed node.
+/// The shard whose preferred leader is the skewed node. The cluster hands each shard's leadership back to its
+/// preferred leader when that node is available.
 const SKEWED_SHARD: usize = 1;
 /// Number of holds per shard that expire in each scenario.
 const SHORT_HOLD_COUNT: u64 = 8;
@@ -21,7 +22,7 @@ const SHORT_HOLD_COUNT: u64 = 8;
 /// clock would expire them.
 const LONG_HOLD_DURATION: Duration = Duration::from_secs(1_800);
 const LONG_HOLD_COUNT: u64 = 30;
-/// Time between the kill and the first expiry.
+/// How long before the first hold expires the leader is killed.
 const KILL_LEAD_TIME: Duration = Duration::from_millis(400);
 const JUMP_INTERVAL: Duration = Duration::from_millis(15);
 /// Allowed difference between the timestamp in a reservation id (a UUIDv7) and the skewed clock's time.
@@ -128,7 +129,7 @@ fn product_per_shard(name: &str, stock: u64, hold_duration: Duration) -> Vec<Pro
         .collect()
 }
 
-/// Creates `products` and reserves `count` units of each through the skewed node.
+/// Creates `products`, and makes `hold_count` one-unit holds on each through the skewed node.
 async fn create_and_reserve_products(
     cluster: &Cluster,
     products: &[Product],

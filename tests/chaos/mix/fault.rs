@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use cluster::{Cluster, LinkState, NODE_IDS, TestRng, let_time_pass};
 
-/// Upper bound of a fault's duration. Some faults end before an election and some long after.
+/// Upper bound of a fault's duration. It is chosen so that some faults end before they cause a Raft election,
+/// and others long after.
 const FAULT_DURATION_MS_MAX: u64 = 2_500;
 /// Clock skew magnitudes: none, 30 seconds, an hour and a day.
 const SKEWS_MS: [i64; 4] = [0, 30_000, 3_600_000, 86_400_000];

@@ -19,13 +19,12 @@ use cluster::{
 };
 use fault::{FAULTS, Fault, Nemesis};
 
-/// Units per product.
 const UNITS_PER_PRODUCT: u64 = 60;
 /// Number of faults between invariant checks.
 const FAULTS_PER_ROUND: usize = 5;
-/// Default duration of the run, which `FLASHSALE_MINUTES` overrides. Unless that variable is set or the full
-/// test suite is running, the run stops as soon as a request has been interrupted, a payment has succeeded
-/// and a payment provider fault has fired.
+/// Default duration of the run, which `FLASHSALE_MINUTES` overrides. The run ends early once a request has
+/// been interrupted, a payment has succeeded and a payment provider fault has fired. It never ends early if
+/// that variable is set or the full test suite is running.
 const DEFAULT_RUN_MINUTES: f64 = 0.5;
 /// Upper bound of the random delay before a fault.
 const FAULT_DELAY_MS_MAX: u64 = 500;

@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 const REFUND_PERCENT: u64 = 30;
 /// Interval at which an abandoned payment is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Time allowed for an abandoned payment to end. It covers the two minutes that a buyer has to pay, plus the
-/// retries of a cancellation whose responses from the provider are lost.
+/// Time allowed for an abandoned payment to end. A buyer has two minutes to pay. The cluster then cancels the
+/// payment, and must retry the cancellation if the payment provider's responses are lost.
 const ABANDONED_TIMEOUT: Duration = Duration::from_secs(420);
 
 /// Result of a buyer's session.
@@ -65,7 +65,7 @@ impl SessionRunner {
         let record = self.checkout.run(customer, number as u64).await;
         let refund = match &record.hold_state {
             // The test must include a refund that fails after its units were restocked. Few customers use the
-            // card whose refunds fail, so refund all their orders.
+            // card whose refunds fail, so refund every order that was paid with that card.
             HoldState::Paid { order } if pays_with(customer, TestCard::REFUND_FAILS) => {
                 self.request_refund(order, rng.pick(&NODE_IDS), None, true).await
             }
@@ -82,8 +82,8 @@ impl SessionRunner {
         BuyerSession { record, refund, abandoned_payment: None }
     }
 
-    /// Requests a refund through `node`, in full unless `amount` is given. Returns `None` if it is refused
-    /// with 409.
+    /// Requests a refund through `node`, in full unless `amount` is given. Returns `None` if the node refuses
+    /// the refund with 409.
     async fn request_refund(
         &self,
         order: &str,

@@ -35,15 +35,16 @@ const LONG_RUN_PAYMENTS_MIN: usize = 500;
 const CONCURRENT_SESSIONS: usize = 32;
 /// Minimum number of payments in flight before nodes are killed.
 const PAYMENTS_IN_FLIGHT_MIN: u64 = 8;
-/// How long reservations of the short-hold product last. They reach their expiry time during payment.
+/// How long a reservation of the test's second product lasts. It is short, so that reservations reach their
+/// expiry time during payment.
 const SHORT_HOLD_SECONDS: u64 = 5;
 /// Time allowed for enough checkouts to complete before the next kill.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(120);
 /// Time allowed for a payment. It covers the server's two-minute limit for paying, plus the time to cancel
 /// the payment when the provider's responses are lost.
 const PAYMENT_TIMEOUT: Duration = Duration::from_secs(300);
-/// Interval for rechecking succeeded refunds. It is short, so that a later failure is found during the test
-/// even if its webhook is dropped.
+/// Interval at which the server polls succeeded refunds, which can still fail. It is short, so that the
+/// server finds such a failure during the test even if the webhook is dropped.
 const REFUND_RECHECK_INTERVAL: &str = "5s";
 /// Time allowed for everything to settle after the last buyer. Stalled calls time out after 80 seconds, and
 /// retry backoff grows to 60 seconds.
@@ -133,8 +134,8 @@ async fn create_short_hold_product(cluster: &Cluster, payment_count: usize) -> (
     )
 }
 
-/// Runs all customers' sessions, `CONCURRENT_SESSIONS` at a time. A customer who has abandoned a payment and only
-/// polls for its result does not count towards that limit.
+/// Runs all customers' sessions, `CONCURRENT_SESSIONS` at a time. A customer who has abandoned a payment and
+/// only polls for its result does not count towards that limit.
 async fn run_sessions(
     runner: SessionRunner,
     customers: Vec<Customer>,
@@ -202,8 +203,8 @@ async fn wait_until_settled(
     final_state
 }
 
-/// Checks that every node has exactly one alarm for each failed capture and each refund that failed after
-/// restocking, and no others.
+/// Checks every node's payment alarm metric. It must count one alarm per failed capture, one per refund that
+/// failed after its units went back on sale, and no others.
 async fn check_alarms(cluster: &Cluster, final_state: &FinalPaymentState) {
     let mut violations = Vec::new();
     for node in NODE_IDS {

@@ -19,7 +19,7 @@ pub(crate) struct ScenarioCoverage {
     failed_captures: usize,
     refunds_requested: usize,
     units_restocked: usize,
-    /// Refunds that failed after their units were restocked.
+    /// Refunds that failed after the order's units went back on sale.
     refunds_failed_after_restock: usize,
     still_held: usize,
     expired_holds: usize,

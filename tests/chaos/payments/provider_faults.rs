@@ -51,7 +51,7 @@ const WEBHOOK_FAULTS: [(&str, &str, f64); 5] = [
 ];
 
 /// A guaranteed fault hits the nth request of its step, where n is at most this number. Even the smallest run
-/// makes more refund requests than this.
+/// makes more than this many requests of the `refund` step, so those faults fire too.
 const GUARANTEED_FAULT_NTH_MAX: u64 = 10;
 /// For one in this many orders, the authorization expires before the capture.
 const EXPIRE_AUTH_EVERY_NTH_ORDER: u64 = 11;

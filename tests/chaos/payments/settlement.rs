@@ -1,4 +1,5 @@
-//! Determines which payments are unsettled after the last buyer has finished, and the final state of each.
+//! Finds the payments that are still unsettled after the last buyer has finished. Once none is left, collects
+//! the final state of every payment.
 
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, SystemTime};
@@ -14,7 +15,7 @@ use serde_json::Value;
 use super::buyer_session::{BuyerSession, payment_deadlines};
 use super::buyers::ProductIds;
 
-/// Reads payment state from the cluster and the provider.
+/// Reads payment state from the cluster and from the payment provider's simulator.
 pub(crate) struct SettlementReader<'a> {
     pub(crate) api: &'a Api,
     pub(crate) provider: &'a ProviderSimulator,
@@ -33,15 +34,15 @@ pub(crate) struct FinalPaymentState {
     pub(crate) failed_capture_count: usize,
     /// Number of orders whose units were restocked by a refund that later failed.
     pub(crate) refunds_failed_after_restock: usize,
-    /// Number of orders authorized after the hold's expiry time.
+    /// Number of orders whose payment was authorized after the reservation's expiry time.
     pub(crate) late_order_count: usize,
     pub(crate) violations: Vec<String>,
 }
 
 impl SettlementReader<'_> {
     /// Lists everything unsettled: uncaptured authorizations, pending refunds, the nodes' unfinished payment
-    /// tasks, and orders that differ from the provider's ledger. Ignores refunds that take days and the tasks
-    /// that poll them.
+    /// tasks, and orders that differ from the provider's ledger. Some simulated refunds take days. The test
+    /// cannot wait for those, so it ignores them and the tasks that poll them.
     pub(crate) async fn list_unsettled(&self) -> Vec<String> {
         let ledger = self.provider.ledger();
         let uncaptured = ledger.iter().filter(|intent| intent.is_uncaptured());
@@ -177,6 +178,7 @@ impl SettlementReader<'_> {
     async fn reservations_with_failed_refund(&self) -> HashSet<String> {
         let audit = self.api.audit(NODE_IDS[0]).await.expect("node responds");
         let alarms = audit["payments"]["open_alarms"].as_array().cloned().unwrap_or_default();
+        // A node raises the `refund_returned` alarm when a refund fails after it has restocked units.
         let returned = alarms.iter().filter(|alarm| alarm["alarm"] == "refund_returned");
         returned.filter_map(|alarm| Some(alarm["reservation_id"].as_str()?.to_owned())).collect()
     }

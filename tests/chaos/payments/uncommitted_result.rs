@@ -66,8 +66,8 @@ const SCENARIOS: [StepScenario; 6] = [
         is_done: |intent| intent.refunded_amount > 0,
     },
 ];
-/// Name of the step in which the node refunds an unexpected capture. The test causes it by capturing the
-/// payment while the node's cancel call is in flight.
+/// Name of the step in which the node refunds an unexpected capture. To trigger this step, the test captures
+/// the payment while the node's cancel call is in flight.
 const COMPENSATE_STEP: &str = "compensate";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -180,7 +180,7 @@ async fn run_scenario(
         ready(is_done)
     })
     .await;
-    // Look up the leader only now, because leadership is rebalanced during the first seconds.
+    // Look up the leader as late as possible, because a new cluster moves leaders in its first seconds.
     let leader = cluster.leader_of(PRODUCT_ID).await;
     let calls_before =
         provider_call_count(cluster, leader, scenario).await.expect("the other nodes are running");

@@ -1,4 +1,4 @@
-//! Tests overrides from environment variables.
+//! Tests that environment variables override the settings in the configuration file.
 
 use super::*;
 

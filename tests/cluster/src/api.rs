@@ -119,7 +119,7 @@ impl Api {
         assert!(response.is_success(), "cannot create product {}: {response:?}", product.id);
     }
 
-    /// Creates a product with extra JSON `fields`. They override any fields of `product` with the same name.
+    /// Creates a product. The JSON `fields` are added to the request body, overriding those of `product`.
     pub async fn put_product_with_fields(&self, product: &Product, fields: Value) -> ApiResponse {
         let mut body = product.to_json();
         for (name, value) in fields.as_object().expect("fields are a JSON object") {
@@ -180,7 +180,7 @@ impl Api {
         Some(tasks)
     }
 
-    /// Waits until `nodes` have `count` payment tasks in total. A shard reports none while it has no leader.
+    /// Waits until `nodes` have `count` payment tasks in total. A leaderless shard's tasks are not counted.
     pub async fn wait_for_payment_tasks(&self, nodes: &[u64], count: u64, timeout: Duration) {
         wait_until(&format!("{count} payment tasks remain"), timeout, || async {
             let is_reached = self.payment_task_count(nodes).await == Some(count);
@@ -192,8 +192,9 @@ impl Api {
         .await;
     }
 
-    /// Waits until node 1 leads shard 0 and has polled the payment provider's events for every account. Shard
-    /// 0's leader does this polling, so the next poll is a whole interval away unless that leader changes.
+    /// Waits until node 1 leads shard 0 and has polled the events of every account at the payment provider.
+    /// Only shard 0's leader polls, so no further poll happens for a whole interval unless the leader
+    /// changes.
     pub async fn wait_for_first_event_poll(&self) {
         wait_until("node 1 has polled the provider's events", RETRY_TIMEOUT, || async {
             let polls = self.metric_sum(1, "flashsale_payment_event_polls_total", "completed").await;

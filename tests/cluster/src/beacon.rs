@@ -8,8 +8,8 @@ use tempfile::TempDir;
 
 use crate::environment;
 
-/// A beacon that signs a new round every second. Its relay, an HTTP server on loopback, serves the signatures
-/// until the last clone is dropped.
+/// A beacon that signs a new round number every second. The signature is that round's random value. An HTTP
+/// server on loopback (the relay) serves the signatures until the last clone of this struct is dropped.
 #[derive(Clone, Debug)]
 pub struct TestBeacon {
     beacon: LocalBeacon,
@@ -36,7 +36,7 @@ impl TestBeacon {
         self.directory.path().join("beacon.json")
     }
 
-    /// Signs `round`, whether or not it is due.
+    /// Signs `round`, even if its scheduled time has not come yet.
     pub fn sign(&self, round: u64) -> Signature {
         self.beacon.sign(round)
     }

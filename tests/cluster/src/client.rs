@@ -17,7 +17,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// Returns the builder for every HTTP client of the tests.
 pub fn http_client_builder() -> reqwest::ClientBuilder {
-    // Fails only if a crypto provider is already installed.
+    // The error is ignored, because it only means that a crypto provider is already installed.
     drop(rustls::crypto::ring::default_provider().install_default());
     reqwest::Client::builder().tls_certs_only([]).no_proxy()
 }
@@ -54,7 +54,7 @@ pub struct RequestFailure {
 pub struct RetryResult {
     /// The final response, or `None` if the deadline passed.
     pub response: Option<ApiResponse>,
-    /// Whether any send had an unknown outcome.
+    /// Whether any send may have been executed without a final response (a 504, or a lost response).
     pub is_ambiguous: bool,
     pub send_count: u32,
     pub started_at: Instant,

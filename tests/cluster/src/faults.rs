@@ -113,8 +113,8 @@ impl Cluster {
         NODE_IDS.into_iter().for_each(|node| self.install_clock(node).set_offset_ms(0));
     }
 
-    /// Gives a node an adjustable clock from its next start. The caller must set the offset before that
-    /// start.
+    /// Makes a node use an adjustable clock after it next starts. The caller must set the offset before
+    /// starting the node.
     pub fn install_clock(&mut self, node: u64) -> NodeClock {
         let clock = self.clock(node);
         self.node(node).set_env("FLASHSALE_WALL_CLOCK_OFFSET", clock.0.display());

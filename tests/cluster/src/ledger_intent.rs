@@ -11,12 +11,12 @@ pub struct LedgerIntent {
     pub id: String,
     /// Sequence number across all accounts, starting at 1.
     pub number: u64,
-    /// Reservation id from the intent's metadata.
     pub reservation: String,
     pub status: IntentStatus,
     pub created_at: SystemTime,
-    /// Number of charges, including failed ones. `refund_count` also includes failed refunds.
+    /// Number of charges, including failed ones.
     pub charge_count: usize,
+    /// Number of refunds, including failed ones.
     pub refund_count: usize,
     /// The amount that was requested.
     pub amount: i64,

@@ -28,6 +28,7 @@ pub struct LoadProfile {
     pub timeout: Duration,
     /// Percentage of holds that are cancelled.
     pub cancel_percent: u64,
+    /// Percentage of holds that are paid for.
     pub pay_percent: u64,
     /// Whether to create another product when the current one sells out.
     pub replaces_sold_out_product: bool,
@@ -46,8 +47,7 @@ impl Default for LoadProfile {
     }
 }
 
-/// Timeout for waiting until enough units are reserved. It is long because a build may be slowing the
-/// machine.
+/// Timeout for reserving enough units. It is long because a concurrent compilation may slow the machine.
 const GRANT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Number of `sold_out` refusals to wait for before a sold-out product is replaced, so that refusals are also
 /// tested under load.

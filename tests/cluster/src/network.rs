@@ -152,8 +152,8 @@ impl TrafficShaper {
         drop(self.state.wait_for(|state| *state == LinkState::Disconnected).await);
     }
 
-    /// Waits until data may flow in `direction` or the link is disconnected. Returns false if the network was
-    /// dropped.
+    /// Waits until data may flow in `direction` or the link is disconnected. Returns false if the
+    /// `ProxyNetwork` was dropped.
     async fn wait_until_allowed(&mut self, direction: Direction) -> bool {
         self.state
             .wait_for(|state| state.allows(direction) || *state == LinkState::Disconnected)
@@ -179,7 +179,7 @@ impl TrafficShaper {
     }
 }
 
-/// Proxies every accepted connection to the address `to`. Aborting this task also closes the connections.
+/// Proxies every accepted connection to `target_address`. Aborting this task also closes the connections.
 async fn accept_connections(listener: TcpListener, target_address: SocketAddr, mut shaper: TrafficShaper) {
     let mut connections = JoinSet::new();
     loop {

@@ -23,7 +23,7 @@ const MILLIS_PER_TICK: u64 = 10;
 
 /// A node running as a child process, killed on drop.
 ///
-/// The node also exits when its stdin closes, so it never outlives the test process.
+/// The node also exits when its stdin closes (the `--leashed` flag), so it never outlives the test process.
 #[derive(Debug)]
 pub struct Node {
     pub id: u64,

@@ -28,7 +28,7 @@ pub struct Order {
 }
 
 impl Order {
-    /// Parses an order. A missing amount or timestamp becomes a value that no real order has.
+    /// Parses an order. A missing amount becomes -1, and a missing timestamp becomes the Unix epoch.
     pub fn from_json(order: &Value) -> Order {
         let text = |field: &str| order[field].as_str().unwrap_or_default().to_owned();
         let amount = |field: &str| order[field].as_i64().unwrap_or(-1);

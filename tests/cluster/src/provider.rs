@@ -139,8 +139,8 @@ impl Drop for ProviderSimulator {
     }
 }
 
-/// Returns whether an intent is still expected to change. An unconfirmed intent is not, because the response
-/// that carried its id may have been lost, in which case no node can act on it.
+/// Returns whether an intent is still expected to change. An unconfirmed intent may never change: if the
+/// response to its creation was lost, no node knows its id.
 fn is_unresolved(status: IntentStatus) -> bool {
     !matches!(status, IntentStatus::Succeeded | IntentStatus::Canceled | IntentStatus::RequiresConfirmation)
 }

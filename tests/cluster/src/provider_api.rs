@@ -58,7 +58,8 @@ impl ProviderApi {
         self.send(self.http.get(self.url_for(path)).bearer_auth(api_key)).await
     }
 
-    /// Posts a form with an API key. Browser-facing pages accept any key.
+    /// Posts a form with an API key. For a page that the simulator serves to browsers, `api_key` can be any
+    /// value.
     pub async fn post(&self, api_key: &str, path: &str, form: &str) -> ProviderApiResponse {
         let request = self.http.post(self.url_for(path)).bearer_auth(api_key);
         let request = request.header("Content-Type", "application/x-www-form-urlencoded");

@@ -44,12 +44,12 @@ pub struct ClusterSettings {
     pub snapshot_log_bytes: u32,
     /// Log filter directives added to the defaults, for messages that a test waits for.
     pub extra_log_filter: Option<&'static str>,
-    /// Extra lines for the `[limits]` section. Client rate limits are off, because test load comes from one
-    /// address at full speed.
+    /// Extra lines for the `[limits]` section. That section always turns the per-client rate limits off,
+    /// because tests send all their load from one address at full speed.
     pub limits_toml: &'static str,
     /// Whether the nodes are configured to use a [`super::ProviderSimulator`].
     pub has_provider: bool,
-    /// Interval for checking that succeeded refunds have not failed since. Defaults to daily.
+    /// Interval for rechecking succeeded refunds, which can still fail at the bank. Defaults to one day.
     pub refund_recheck_interval: Option<&'static str>,
     /// Time allowed for a payment. Defaults to two minutes.
     pub payment_window: Option<&'static str>,
@@ -57,17 +57,17 @@ pub struct ClusterSettings {
     pub event_poll_interval: Option<&'static str>,
     /// URL of a webhook without an event filter.
     pub webhook_url: Option<String>,
-    /// URL of a webhook that subscribes only to disputes and returns.
+    /// URL of a webhook that subscribes only to events about payment disputes and returned goods.
     pub opt_in_webhook_url: Option<String>,
-    /// URL of the outbound proxy. If set, the payment provider's host is `provider.invalid`, because calls to
-    /// a loopback address would bypass the proxy.
+    /// URL of the outbound proxy. If set, the nodes address the payment simulator as `provider.invalid`
+    /// instead of `127.0.0.1`, because calls to a loopback address would bypass the proxy.
     pub proxy_url: Option<String>,
     /// The source of public randomness for lottery draws. If `None`, the nodes are configured for the public
     /// drand service, but get no URLs to fetch from.
     pub beacon: Option<TestBeacon>,
-    /// Whether the configuration must also work with the released flashsale binary, which rejects a `[draw]`
-    /// section. Without that section, the nodes would contact the public drand servers for a lottery draw, so
-    /// the test must not run one.
+    /// Whether the configuration must also work with the last release of flashsale. If set, the test must not
+    /// run a lottery draw. That release rejects the `[draw]` section, and without the section a draw would
+    /// contact the public drand servers.
     pub supports_released_binary: bool,
     /// Ids of nodes that may join later.
     pub spare_nodes: &'static [u64],
@@ -82,7 +82,8 @@ const PURGE_LOG_FILTER: &str = "openraft::engine::handler::log_handler=info";
 
 impl Default for ClusterSettings {
     fn default() -> ClusterSettings {
-        // A log segment is written in full when it is created, so small segments speed up startup.
+        // Small Raft log segments speed up startup, because a node writes each segment in full when it
+        // creates the segment.
         ClusterSettings {
             name: "test",
             storage_node_count: 3,
@@ -111,7 +112,8 @@ impl Default for ClusterSettings {
 }
 
 impl ClusterSettings {
-    /// Returns settings with the smallest segment size and snapshot threshold, and with log purges logged.
+    /// Returns settings with the smallest Raft log segments and snapshot threshold. The nodes also print a
+    /// message whenever they purge the Raft log.
     pub fn with_small_log() -> ClusterSettings {
         let extra_log_filter = Some(PURGE_LOG_FILTER);
         ClusterSettings {
@@ -122,7 +124,7 @@ impl ClusterSettings {
         }
     }
 
-    /// Returns settings for a cluster that needs the whole machine.
+    /// Returns settings for a cluster that runs while no other test cluster does.
     pub fn whole_machine() -> ClusterSettings {
         ClusterSettings { machine_share: MachineShare::Whole, ..ClusterSettings::default() }
     }
@@ -254,8 +256,8 @@ fn node_section(settings: &ClusterSettings, ports: Ports, node: u64, role: NodeR
 
 /// Ports per cluster: two for each possible node and one for the payment provider.
 const PORTS_PER_CLUSTER: u64 = 2 * NODES_MAX + 1;
-/// Size of the port range of each slot. A slot is a share of the machine that one test cluster locks. The
-/// first range starts at `PORT_MIN`.
+/// Size of each slot's port range. The machine is divided into slots, and a running test cluster locks at
+/// least one. The first slot's range starts at `PORT_MIN`.
 const PORTS_PER_SLOT: u64 = 20_000 / SLOT_COUNT as u64;
 const PORT_MIN: u64 = 10_000;
 /// Highest node id.
@@ -268,8 +270,8 @@ pub struct Ports(u16);
 impl Ports {
     /// Finds a range of free ports.
     ///
-    /// The range lies below the ephemeral ports and apart from the ranges of other slots, so that a killed
-    /// node can bind its ports again.
+    /// A killed node must be able to bind its ports again, so nothing else may take them. The range therefore
+    /// lies below the ephemeral ports, and does not overlap the ranges of other slots.
     pub(crate) fn find_free(slot: u16) -> Ports {
         let base = PORT_MIN + PORTS_PER_SLOT * u64::from(slot);
         let random_first_port =

@@ -27,7 +27,7 @@ pub(crate) struct StallDetector {
 #[derive(Debug)]
 struct Ticker {
     is_stopped: AtomicBool,
-    // Time of the last tick, and the start and end of each earlier stall.
+    // The time of the last tick, followed by the start and end of each stall so far.
     history: Mutex<(Instant, Vec<(Instant, Instant)>)>,
 }
 

@@ -18,7 +18,7 @@ pub struct StockSampler {
 }
 
 impl StockSampler {
-    /// Starts sampling the product whose id `current_product` returns. Its total stock must be `stock` units.
+    /// Starts sampling the product whose id `current_product` returns. Its total stock must be `total_units`.
     pub fn start(
         api: &Api,
         total_units: u64,

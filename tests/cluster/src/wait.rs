@@ -1,5 +1,5 @@
-//! Test helpers that poll for a condition with a timeout, or run a background task. Tests must wait for a
-//! condition with these helpers instead of sleeping. They sleep only to delay a retry or to time a fault.
+//! Test helpers that poll for a condition with a timeout, or run a background task. A test that waits for a
+//! condition must poll instead of sleeping. A test may sleep only to delay a retry or to time a fault.
 
 use std::time::{Duration, Instant};
 

@@ -26,7 +26,8 @@ async fn payments_survive_upgrade_and_new_commands_need_all_nodes_upgraded() {
     api.put_product(&Product { max_per_buyer: 2, ..Product::new("shoe", 10).with_provider_payment() }).await;
     let order = await_captured_order(api, &purchase(api, "buys", TestCard::GOOD).await).await;
     verify_cli_reads(&cluster, &order).await;
-    // Refund the rest of the order directly at the provider. The released build does not notice this.
+    // `verify_cli_reads` refunded part of the order. Refund the rest directly at the provider, which the
+    // released build does not notice.
     let intent = &provider.ledger()[0];
     let refund = format!("payment_intent={}", intent.id);
     provider_api.post(&intent.secret_key(), "/v1/refunds", &refund).await.assert_ok();

@@ -54,7 +54,8 @@ impl BackdatedSale {
         assert!(response.is_success(), "{response:?}");
     }
 
-    /// Reserves one unit, with the reference `cart-{key}` and the email `{buyer}@example.com` as metadata.
+    /// Reserves one unit. The reservation has the reference `cart-{key}`, and its metadata has the email
+    /// address `{buyer}@example.com`.
     pub(crate) async fn reserve(&self, product: &str, buyer: &str, key: &str) -> ApiResponse {
         let metadata = json!({ "email": format!("{buyer}@example.com") });
         let body = json!({ "quantity": 1, "reference": format!("cart-{key}"), "metadata": metadata });
@@ -75,7 +76,7 @@ impl BackdatedSale {
     }
 
     /// Archives `products`, restarts the cluster with its clocks two days later, and waits until the archive
-    /// files contain `orders` orders.
+    /// files contain `order_count` orders.
     pub(crate) async fn archive_and_advance_clocks(&mut self, products: &[&str], order_count: u64) {
         for product in products {
             self.send_expecting_success(

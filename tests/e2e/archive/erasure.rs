@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::backdated_sale::{BackdatedSale, TIMEOUT, files_under};
 
-/// The buyer to erase. The metadata of this buyer's orders also contains the id.
+/// The id of the buyer to erase. It also appears in the metadata of this buyer's orders.
 const BUYER: &str = "erika-mustermann";
 
 #[tokio::test]

@@ -45,8 +45,8 @@ async fn order_reads_are_unchanged_by_archiving() {
     assert_eq!(sale.cluster.run_cli(&NODE_IDS, "order export").await.stdout, export);
     assert_eq!(sale.send(&ApiRequest::get(&read_paths[0]).buyer("ann")).await.status, 200);
     assert_eq!(sale.send(&ApiRequest::get(&read_paths[0]).buyer("bob")).await.status, 404);
-    // Build an unknown id that the archive's index cannot tell from a real id. The index stores only part of
-    // each id, and the two ids differ in another part.
+    // The archive's index stores only part of each order id. Change a real id outside that part, to get an
+    // unknown id that the index still matches.
     let (head, tail) = orders[0].split_at(24);
     let unknown = format!("{head}{}{}", if tail.starts_with('0') { '1' } else { '0' }, &tail[1..]);
     assert_eq!(
@@ -56,8 +56,8 @@ async fn order_reads_are_unchanged_by_archiving() {
     assert_eq!(sale.send(&cluster::refund_request(&unknown, "unknown", json!({}))).await.status, 404);
     sale.assert_clean_audit().await;
 
-    // Paging must continue correctly if orders leave the archive between two pages. Returning a unit moves an
-    // order back into memory, so do that for the last order of one page and the first order of the next.
+    // Paging must continue correctly if orders leave the archive between two pages. Returning a purchased
+    // item moves its order back into memory, so do that for the orders on both sides of a page break.
     let ids: Vec<_> = before[0].as_array().expect("JSON array").iter().map(id_of).collect();
     for id in &ids[5..7] {
         sale.send_expecting_success(&cluster::return_units_request(id, id, 1)).await;

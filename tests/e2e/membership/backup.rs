@@ -18,8 +18,8 @@ async fn restore(cluster: &Cluster, config: &str) -> CliOutput {
     cluster.run_cli(&[1], &format!("restore --from backup --config {config}")).await
 }
 
-/// Sends a request to the waiting-room queue of `coat` for each of three buyers, and returns each buyer's
-/// status and position.
+/// Sends a request to the waiting-room queue of the product group `coat` for each of three buyers. Returns
+/// each buyer's status and position.
 async fn request_queue_entries(cluster: &Cluster, node: u64, method: Method) -> Value {
     let mut entries = Vec::new();
     for buyer in ["alice", "bob", "carol"] {

@@ -1,5 +1,5 @@
-//! Tests that a backup includes the event journal and the order archive: the files that store the events and
-//! the orders of finished sales.
+//! Tests that a backup includes the event journal (the files that store each shard's events) and the order
+//! archive (the files that store the orders of finished sales).
 
 use std::future::{IntoFuture, ready};
 use std::os::unix::fs::PermissionsExt;
@@ -80,7 +80,7 @@ async fn restore_and_start(cluster: &mut Cluster) {
     cluster.wait_until_ready().await;
 }
 
-/// Returns the journal segments of the shard of `product` under `dir`, oldest first.
+/// Returns the journal segment files under `dir` for the shard that stores `product`, oldest first.
 fn journal_segments(dir: &Path, product: &str) -> Vec<PathBuf> {
     let mut files = files_under(&dir.join(format!("journal/{}", shard_of(product))));
     files.retain(|path| path.extension().is_some_and(|extension| extension != "floor"));
@@ -220,8 +220,8 @@ async fn events_lost_before_backup_are_reported_missed_after_restore() {
     for buyer in ["ann", "bob", "cy"] {
         sale.buy("shoe", buyer, buyer).await;
         event_counts.push(read_event_feed(&sale).await.len());
-        // The backup takes a snapshot, so log replay cannot recreate these events. The restart starts a new
-        // journal segment.
+        // Take a backup to force a snapshot, so that replaying the Raft log cannot recreate these events.
+        // Then restart the node, so that the next buyer's events go into a new journal segment.
         sale.cluster.run_cli(&[1], &format!("backup --out backup-{buyer}")).await.assert_success();
         sale.cluster.kill(&[1]);
         sale.cluster.start_all().await;

@@ -12,10 +12,10 @@ use crate::membership::cluster_loss::{
     LOST_CAPTURED_PAYMENTS, NEW_NODE_IDS, PAYMENT_AFTER_BACKUP, PAYMENT_TIMEOUT, pay,
 };
 
-/// Delay before the restore, in milliseconds. It exceeds every hold duration and payment deadline.
+/// Delay before the restore. By then, every unpaid reservation and every payment deadline has expired.
 const LATE_RESTORE_DELAY_MS: i64 = 3 * 3_600_000;
-/// The numbers of those [`IN_FLIGHT_PAYMENTS`] that the old cluster completed, but whose payment intents are
-/// not in the backup.
+/// The payment simulator numbers payments in order. These numbers belong to [`IN_FLIGHT_PAYMENTS`] that the
+/// old cluster completed, but whose payment intents are not in the backup.
 const UNRECORDED_COMPLETED_PAYMENTS: [u64; 2] = [8, 14];
 /// The numbers of the in-flight payments whose authorization or capture the backup does not record. They
 /// expire in a late restore.
@@ -96,9 +96,9 @@ async fn check_charges(
     scenario.provider.assert_no_violations(&violations);
 }
 
-/// Resolves the payments that `flashsale reconcile` reported, as `docs/operations.md` tells operators to. A
-/// hold that still exists is paid again with the same card, which causes no second charge. Payments without a
-/// reservation are cancelled or refunded at the provider.
+/// Resolves the payments that `flashsale reconcile` reported, as `docs/operations.md` tells operators to. If
+/// a payment's reservation still exists, it is paid again with the same card, which causes no second charge.
+/// Payments without a reservation are cancelled or refunded at the provider.
 async fn resolve_manually(scenario: &ClusterLossScenario) {
     let ClusterLossScenario { cluster, provider, hold_id, payer, .. } = scenario;
     let paid = pay(cluster, payer, hold_id).await;

@@ -46,7 +46,8 @@ async fn concurrent_replacements_complete_unless_they_replace_same_node() {
         [None, None, None],
         "the refused replacement must change nothing"
     );
-    // Nodes 2 and 3 would also exit on their own; another test covers that.
+    // Stop the nodes that are not members. The replaced nodes 2 and 3 would exit on their own, but another
+    // test covers that.
     cluster.kill(&[2, 3, 6]);
     cluster.wait_until_ready().await;
     load.wait_for_reserved_units(20).await;

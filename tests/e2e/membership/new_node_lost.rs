@@ -1,4 +1,4 @@
-//! Tests the permanent loss of a new node that has replaced the old node in only some shards. A third node
+//! Tests the permanent loss of a new node that has replaced an old node in only some shards. Another new node
 //! then replaces both.
 
 use std::path::PathBuf;
@@ -18,7 +18,7 @@ const OLD_NODE: u64 = 3;
 const LOST_NODE: u64 = 4;
 const NEW_NODE: u64 = 5;
 
-/// The state of the old node after its replacement is lost.
+/// What happens to `OLD_NODE` when `LOST_NODE` is destroyed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum OldNodeState {
     Running,
@@ -56,7 +56,7 @@ async fn run_scenario(old_node_state: OldNodeState) {
     let premature_replacement = try_replace_node(&cluster, &[1, 2], OLD_NODE, NEW_NODE).await;
     premature_replacement
         .assert_one_line_error(1, &["node 4 is still replacing node 3", "`--old 4 --new 5`"]);
-    // The CLI contacts the old node first. A running old node rejects the request, so the CLI tries the next.
+    // The CLI tries the listed nodes in order. The old node comes first, and rejects the request if it runs.
     for removed in [LOST_NODE, OLD_NODE] {
         try_replace_node(&cluster, &[OLD_NODE, 1, 2], removed, NEW_NODE).await.assert_success();
     }
@@ -87,8 +87,8 @@ async fn run_scenario(old_node_state: OldNodeState) {
 
 /// Advances the replacement until it is complete in at least one shard.
 ///
-/// Another shard is usually still incomplete: one shard must first move its leadership off the old node, and
-/// one shard is under load. The test also passes if all shards complete together.
+/// The replacement is then usually unfinished in another shard, because two shards are slower: one is led by
+/// the old node, and one is under load. The test also passes if all shards finish together.
 async fn replace_partially(cluster: &Cluster) {
     wait_until("every node leads a shard", TIMEOUT, async || {
         cluster.api.leaders(1).await == [Some(1), Some(2), Some(OLD_NODE)]

@@ -105,7 +105,7 @@ async fn two_empty_nodes_do_not_bootstrap_while_the_node_with_data_is_down() {
     }
     cluster.start_node(1);
     for node in empty_nodes {
-        // A node that had initialized a Raft group by now would not log this.
+        // A node logs this only if it has not bootstrapped a Raft group of its own.
         cluster.node(node).wait_for_log("the cluster already exists").await;
     }
     cluster.kill(&empty_nodes);

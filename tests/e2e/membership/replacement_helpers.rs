@@ -13,7 +13,7 @@ pub(crate) fn replace_command_args(cluster: &Cluster, old: u64, new: u64) -> Str
     format!("cluster replace --old {old} --new {new} --peer {}", cluster.ports.peer(new))
 }
 
-/// Runs `cluster replace` and returns its output, whether or not it succeeds.
+/// Runs `cluster replace` against the URLs of `nodes`, and returns its output even if it fails.
 pub(crate) async fn try_replace_node(cluster: &Cluster, nodes: &[u64], old: u64, new: u64) -> CliOutput {
     cluster.run_cli(nodes, &replace_command_args(cluster, old, new)).await
 }

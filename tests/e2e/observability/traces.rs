@@ -61,9 +61,9 @@ async fn traces_cover_leader_and_provider_calls() {
     let leader = cluster.shard_state(1, "shoe").await.leader.expect("shard has a leader");
     let follower = NODE_IDS.into_iter().find(|node| *node != leader).expect("cluster has a follower");
 
-    // Both requests ask not to be sampled, through the flags in `traceparent`. The node honours that only for
-    // the caller with an API token. For the anonymous caller it uses its own sampling rate, which this test
-    // sets to every request.
+    // Both requests ask not to be sampled, through the flags in `traceparent`. The node honours those flags
+    // only if the caller has an API token. For an anonymous caller, the node applies its own sampling rate,
+    // which this test sets to 100%.
     let [opted_out_trace_id, anonymous_trace_id] = [TRACE_ID + 1, TRACE_ID + 2];
     for (trace, token) in [(opted_out_trace_id, Some(ADMIN_TOKEN)), (anonymous_trace_id, None)] {
         let parent = format!("00-{trace:032x}-00f067aa0ba902b7-00");

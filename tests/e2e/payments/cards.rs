@@ -78,8 +78,8 @@ fn expected_status(record: &AttemptRecord) -> &'static str {
     scenario_of(record).1
 }
 
-/// Checks that each card that a buyer tried has its own payment intent, and that failed intents are cancelled
-/// so that they cannot be charged later.
+/// Checks that there is one payment intent for each card that a buyer tried, and that failed intents are
+/// cancelled so that they cannot be charged later.
 async fn check_intents(provider: &ProviderSimulator, records: &[AttemptRecord]) {
     for record in records {
         let (cards, final_status) = scenario_of(record);

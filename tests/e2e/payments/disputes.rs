@@ -102,8 +102,8 @@ async fn win_and_lose_disputes(detection: ChangeDetection) {
     }
     opted_in.assert_receives(&opt_in_events).await;
 
-    // Refund both orders to emit events that need no opt-in. Events arrive in order, so once the unfiltered
-    // webhook has these events, it has provably skipped the dispute and return events.
+    // Check that the unfiltered webhook skipped the dispute and return events. Events arrive in order, so it
+    // is enough to wait for later events. Refund both orders to emit such events.
     let (accepted, refused) = tokio::join!(shop.refund(&won, json!({})), shop.refund(&lost, json!({})));
     shop.wait_for(&format!("/v1/refunds/{}", accepted.str_field("id")), json!({ "status": "succeeded" }))
         .await;

@@ -113,8 +113,8 @@ async fn new_leader_resumes_polling_from_committed_cursor() {
     assert!(first_lookback > Some(Duration::from_secs(29 * 86_400)), "{first_lookback:?}");
     let order = shop.buy("shoe", 1).await;
     refund_in_dashboard(&shop, &order, 100).await;
-    // The polling cursor (the position in the provider's event list) is committed at the end of the poll that
-    // found the refund.
+    // Wait until the polling cursor (the position in the provider's event list) is committed. That happens at
+    // the end of the poll that found the refund.
     log.collect_calls_during_polls(2).await;
 
     let leader = shop.cluster.leader_among(0, &NODE_IDS).await;
@@ -150,8 +150,8 @@ async fn order_is_updated_after_its_reservation_is_purged() {
     let reservation = format!("/v1/reservations/{}", order.intent.reservation);
     shop.wait_for(&reservation, json!({ "code": "not_found" })).await;
 
-    // The provider's clock is now three days behind the node's. Only the first poll after a start looks back
-    // far enough to find the provider's new events, so restart the node.
+    // Restart the node, so that it finds the events below. Its clock is three days ahead of the provider's,
+    // so new events seem three days old. Only the first poll after a start looks back that far.
     shop.cluster.kill(&[1]);
     shop.provider_api.refund(&order.intent, Some(500)).await.assert_ok();
     let dispute = shop.provider_api.open_dispute(&order.intent).await.assert_ok();
@@ -166,7 +166,8 @@ async fn order_is_updated_after_its_reservation_is_purged() {
     shop.check_consistency().await;
 }
 
-/// Refunds `amount` and waits until the order shows it.
+/// Refunds `amount` directly at the provider, as Stripe's dashboard would, and waits until the order shows
+/// the refund.
 async fn refund_in_dashboard(shop: &TestShop, order: &PaidOrder, amount: u64) {
     shop.provider_api.refund(&order.intent, Some(amount)).await.assert_ok();
     let refunded = shop.provider.intent(&order.intent.id).refunded_amount;

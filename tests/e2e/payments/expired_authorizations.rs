@@ -57,7 +57,7 @@ async fn expired_authorization_cancels_order() {
     sampler.stop_and_check().await;
 }
 
-/// Waits until `node` reports `captured_count` confirmed orders, and has cancelled and restocked the other orders.
+/// Waits until `node` reports `captured_count` confirmed orders, and has cancelled and restocked the rest.
 async fn wait_for_orders(cluster: &Cluster, node: u64, ledger: &[LedgerIntent], captured_count: usize) {
     wait_until("the node's orders and stock match the ledger", TIMEOUT, || async move {
         let orders = list_orders(&cluster.api, node, PRODUCT_ID).await.unwrap_or_default();

@@ -18,7 +18,7 @@ async fn purchase_and_list_proxied_hosts(shop_host: &str) -> Vec<String> {
     let hosts = Arc::<Mutex<Vec<String>>>::default();
     let (seen, client) = (Arc::clone(&hosts), cluster::http_client_builder().build().expect("a client"));
     let forward = async move |method: Method, uri: Uri, mut headers: HeaderMap, body: Bytes| {
-        // `shared_cluster:password` in Base64.
+        // `shop:password` in Base64.
         assert_eq!(headers.remove("proxy-authorization").expect("credentials"), "Basic c2hvcDpwYXNzd29yZA==");
         let host = uri.host().expect("an absolute URL");
         seen.lock().expect("lock is not poisoned").push(host.to_owned());

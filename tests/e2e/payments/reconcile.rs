@@ -121,7 +121,8 @@ async fn inflight_payment_is_not_a_difference() {
     );
     assert_eq!(in_flight.status, 0);
 
-    // Restart the leader. The next leader repeats the delayed `confirm` call, which now returns at once.
+    // Restart the leader to end the delay. The next leader repeats the `confirm` call, and only the first
+    // call is delayed.
     let leader = cluster.leader_of(PRODUCT_ID).await;
     cluster.kill(&[leader]);
     cluster.start_and_wait(&[leader]).await;

@@ -103,7 +103,7 @@ fn order_of(record: &AttemptRecord) -> String {
 
 /// Checks on every node that the orders and the stock agree with the provider's payment intents (`ledger`).
 /// Three of the five orders were refunded with restocking, so two units stay sold. The refund of
-/// `returned_order_id` failed afterwards, so the audit must list it as an open alarm.
+/// `returned_order_id` later failed, so the audit must report it as an alarm for an operator.
 async fn check_consistency(cluster: &Cluster, ledger: &[LedgerIntent], returned_order_id: &str) {
     let mut violations = charged_once::violations(ledger);
     for node in NODE_IDS {

@@ -69,7 +69,7 @@ async fn request_failure_is_logged_and_does_not_count_toward_attempt_limit() {
     let logs: String = cluster.nodes.iter().map(|node| node.log_tail(usize::MAX) + "\n").collect();
     for param in ["amount", "return_url"] {
         let parts = [&held, "status 400", &format!("param \"{param}\""), "message \"", "Request-Id \"req_"];
-        // The log may escape the quotes.
+        // Remove backslashes, because the log may escape the quotes.
         let has_all = |line: &str| parts.iter().all(|part| line.replace('\\', "").contains(part));
         assert!(logs.lines().any(has_all), "no log line has {parts:?}");
     }
@@ -183,8 +183,8 @@ async fn only_one_of_two_concurrent_payments_starts() {
     assert_eq!(charge_counts(&provider), [1]);
 }
 
-/// Waits until the payment of a reservation's order is captured. Until then, the order changes in the
-/// background.
+/// Waits until the payment of a reservation's order is captured. The capture runs in the background and
+/// changes the order, so a test must wait for it before comparing states.
 async fn wait_for_capture(client: &ShopClient<'_>, buyer: &str, reservation: &str) {
     let order = client.get_reservation(buyer, reservation).await["order_id"]
         .as_str()

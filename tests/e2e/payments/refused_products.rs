@@ -7,8 +7,8 @@ use serde_json::json;
 
 use crate::payments::client::{ShopClient, assert_refused};
 
-/// Currencies that cover each kind of limit on amounts: a minimum, no minimum, a step of 10 or 100, and a
-/// twelve-digit maximum.
+/// Currencies that cover each kind of limit on amounts: a minimum, no minimum, a twelve-digit maximum, and
+/// amounts that must be multiples of 10 or 100.
 const CURRENCIES: [&str; 10] = ["usd", "gbp", "huf", "thb", "czk", "jpy", "krw", "kwd", "isk", "idr"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -15,7 +15,7 @@ use tokio::net::TcpListener;
 
 use crate::payments::client::{PAYMENT_WAIT_TIMEOUT, ShopClient};
 
-/// Stock of each product. A unit costs [`cluster::PRICE`].
+/// Initial stock of each product.
 pub(crate) const STOCK: u64 = 5;
 /// Maximum units of each product per buyer.
 pub(crate) const BUYER_LIMIT: u32 = 3;
@@ -173,8 +173,8 @@ impl TestShop {
         self.wait_for(&format!("/v1/products/{product}/stock"), expected).await;
     }
 
-    /// Returns all events from `GET /v1/events`. `filter` is empty or has query parameters that start with
-    /// `&`.
+    /// Returns all events from `GET /v1/events`. `filter` is appended to the query string, so it must be
+    /// empty or start with `&`.
     pub(crate) async fn events(&self, filter: &str) -> Vec<Value> {
         wait_until_caught_up(&self.cluster).await;
         let (mut events, mut after) = (Vec::new(), String::new());

@@ -39,7 +39,7 @@ async fn polling_finds_dashboard_changes() {
 }
 
 /// The merchant captures and refunds in the dashboard while the cluster still waits for the authorization.
-/// The webhooks for this refund arrive before the order exists, so only polling can find the refund.
+/// The webhooks for this refund would arrive before the order exists, so only polling can find the refund.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn polling_finds_changes_that_precede_order() {
     let shop = TestShop::start(ChangeDetection::Polling, SLOW_AUTHORIZATION).await;

@@ -1,5 +1,5 @@
-//! Tests 3-D Secure without a `return_url`. Stripe.js runs the challenge inside the merchant's page, using
-//! the publishable key and the client secret that the reservation's payment shows.
+//! Tests 3-D Secure without a `return_url`. Stripe.js runs the challenge inside the merchant's page. It needs
+//! the publishable key, and the client secret from the reservation's `payment` field.
 
 use std::time::Duration;
 

@@ -71,8 +71,8 @@ async fn gateway_serves_cached_reads() {
     assert_eq!([&listed["data"][0]["id"], &listed["data"][1]["id"]], ["cap", "shoe"]);
     check_queue_and_draw(&cluster).await;
 
-    // The gateway fills its cache from one of the three nodes. Killing each node in turn therefore forces the
-    // gateway to switch nodes, and the streams must survive that.
+    // The streams must survive when the gateway switches to another node to fill its cache. The gateway uses
+    // one of the three nodes, so killing each in turn forces a switch.
     let mut stock_stream = EventStream::open(address, "/v1/products/shoe/stock/stream", "").await;
     for node in 1..=3 {
         cluster.kill(&[node]);

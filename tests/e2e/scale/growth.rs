@@ -97,8 +97,8 @@ async fn one_node_grows_to_three_and_six_during_a_sale() {
     load.stop_and_check(&cluster).await;
 }
 
-/// Waits until each shard's archive (old orders) and journal (events) files exist on its voters and on no
-/// other node. Also checks that every node serves `orders` and `events`.
+/// Waits until a shard's voters, and no other nodes, have its files of old orders (the archive) and of events
+/// (the journal). Also checks that every node serves `orders` and `events`.
 async fn assert_archive_and_journal(sale: &BackdatedSale, orders: &[Value], events: &[Value]) {
     let cluster = &sale.cluster;
     let voters = cluster.voters_by_shard().await;
@@ -192,7 +192,7 @@ async fn change_resumes_after_a_crash_and_a_lost_new_node_is_removed() {
     cluster.kill(&[5]);
     cluster.remove_node(5).await;
 
-    // Node 6 can be added while node 3 is down, but no shard may have both as voters.
+    // Node 6 can be added while node 3 is down, but no shard may get both nodes as voters.
     cluster.kill(&[3]);
     cluster.api.client.set_members([1, 2, 4]);
     cluster.start_joining_nodes(&[6], NodeRole::Storage).await;
@@ -243,8 +243,8 @@ async fn unsafe_changes_are_refused() {
     assert_refused(&cluster, &replace_args, &["node 6", "a different history"]).await;
     cluster.kill(&[5, 6]);
 
-    // Node id 6 must remain usable after the refusals, and also after an empty node with that id has
-    // connected without being added.
+    // The refused commands must not use up node id 6. Neither must an empty node that connects with that id
+    // but is never added, so the loop connects twice, each time with a new data directory.
     for start_count in 1..=2 {
         cluster.start_joining_nodes(&[6], NodeRole::Storage).await;
         let node = cluster.node(6);

@@ -39,7 +39,7 @@ fn mix_backups(cluster: &Cluster) {
         let entry = &manifest["manifest"]["shards"][usize::from(shard)];
         let name = entry["file"].as_str().expect("a name");
         std::fs::copy(source.join(name), mixed.join(name)).expect("copy snapshot");
-        // The manifest's checksum depends on the order of the fields.
+        // Write the fields in the server's order, because the manifest's checksum depends on that order.
         let fields =
             ["file", "bytes", "crc32c", "log_index"].map(|field| format!("\"{field}\":{}", entry[field]));
         format!("{{{}}}", fields.join(","))

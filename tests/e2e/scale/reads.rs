@@ -1,5 +1,5 @@
-//! Tests that a node can serve data from shards of which it has no replica. Covers lists, events, archived
-//! orders, buyer erasure, audits and webhook delivery status.
+//! Tests that a node can serve data from shards of which it has no replica. Covers order and reservation
+//! lists, events, archived orders, buyer erasure, audits and webhook delivery status.
 
 use std::future::IntoFuture;
 
@@ -25,7 +25,8 @@ async fn start_failing_webhook() -> String {
 }
 
 /// Archives the product `shoe`, and waits until its orders are in archive files. Only old orders are
-/// archived, so this restarts the cluster with the clocks two days later. It also starts the gateway node.
+/// archived. The sale ran with the clocks set two days back, so this restarts the cluster at the real time.
+/// It also starts the gateway node, which stores no shard.
 async fn archive_shoes(sale: &mut BackdatedSale, expected_order_count: u64) {
     sale.send_expecting_success(
         &ApiRequest::post("/v1/products/shoe/archive").with_admin_token().idempotency_key("archive"),
@@ -57,8 +58,8 @@ fn sorted<'a>(ids: impl IntoIterator<Item = &'a String>) -> Vec<String> {
     ids
 }
 
-/// Each storage node holds one shard. The stock of the product `shoe` is split into three lanes, one per
-/// shard. Each of the three buyers reserves from a different lane.
+/// Each storage node holds one shard. The stock of the product `shoe` is split into three shares (lanes), one
+/// per shard. Each of the three buyers reserves from a different lane.
 #[tokio::test]
 async fn any_node_reads_every_shard() {
     let webhook_url = Some(start_failing_webhook().await);

@@ -73,8 +73,8 @@ struct CampaignSummary {
     counts: BTreeMap<String, u64>,
     /// The first invariant violation of each failing seed.
     violations: BTreeMap<u64, String>,
-    /// Names of the counters that stayed too low. Each counts a situation that the runs are required to
-    /// cover.
+    /// Names of the entries in `counts` that are below their required minimum. The runs exercised those
+    /// situations too rarely.
     missing: Vec<&'static str>,
 }
 

@@ -69,8 +69,8 @@ fn replay(args: &ReplayArgs) -> ExitCode {
 
 /// Runs the simulation for `seed` in a new thread.
 ///
-/// The seeds of hash maps come from thread-local state that changes with every map created. Argument parsing
-/// and log setup also create maps, so on the main thread they would affect the simulation.
+/// A new thread keeps the run reproducible. A hash map's random keys depend on how many maps its thread has
+/// already created. On the main thread, that number depends on argument parsing and log setup.
 fn simulate(seed: u64, &RunOptions { nodes, focus, .. }: &RunOptions, is_verbose: bool) -> RunReport {
     entropy::init(seed);
     let run = move || simulation::run(seed, nodes, focus, is_verbose);

@@ -30,8 +30,9 @@ const DELIVERY_POLICY: DeliveryPolicy = DeliveryPolicy {
 /// The receiver's randomly chosen settings for one simulation run.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ReceiverPlan {
-    /// Whether the receiver stores its own cursors (its position in each shard's events) and wants every
-    /// event, like the PostgreSQL sink. Otherwise it is a webhook that wants only some event types.
+    /// If `true`, the receiver acts as a PostgreSQL database: it wants every event and stores its own cursors
+    /// (its position in each shard's events). If `false`, it acts as a webhook that wants only some event
+    /// types.
     has_own_cursors: bool,
     /// Whether the nodes also store events for clients that poll the event feed.
     has_feed_readers: bool,
@@ -143,7 +144,8 @@ impl SimReceiver {
         std::mem::take(&mut state.deliveries)
     }
 
-    /// Runs a node's subscription and delivery loops until the future is dropped.
+    /// Subscribes the receiver to the events of `node`'s shards and delivers them, until the future is
+    /// dropped.
     pub(crate) async fn run_delivery(self, node: Arc<Node>, liveness: Arc<ProcessLiveness>) {
         let consumer = self.plan.consumer();
         let feed_consumer =

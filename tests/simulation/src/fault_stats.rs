@@ -1,7 +1,7 @@
 //! Counts injected faults and how many of them take effect.
 //!
-//! Many have no effect: the node to kill is already down, a cut link carries no traffic, or a process exits
-//! before its scheduled fault.
+//! Many faults have no effect: the node to kill is already down, a cut link carries no traffic, or a process
+//! exits before its scheduled fault.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -15,8 +15,8 @@ impl SimRng {
         SimRng(Cell::new(seed))
     }
 
-    /// Derives a generator for `purpose`. Using the new generator does not advance `self`. The text of
-    /// `purpose` is part of the new seed, so changing that text changes every run.
+    /// Derives an independent generator from the next number of `self`. The text of `purpose` is part of the
+    /// new seed, so changing that text changes every simulation run.
     pub(crate) fn fork(&self, purpose: &str) -> SimRng {
         let seed = purpose
             .bytes()

@@ -64,8 +64,9 @@ fn detects_unpersisted_vote() {
 
 #[test]
 fn detects_response_before_first_entry_of_term() {
-    // With this bug, a new leader answers before it has applied its term's first entry. It then also reads an
-    // outdated event delivery position and reports delivered events as missed, hence the `delivery` prefix.
+    // With this bug, a new leader answers before it has applied its term's first entry. The `delivery` check
+    // can fail too: such a leader reads an outdated position of an event consumer, and therefore reports
+    // delivered events as missed.
     assert_detected(3, "answer-before-blank", 200, &["linearizability", "idempotency", "delivery (I13)"]);
 }
 
@@ -128,8 +129,8 @@ fn detects_membership_change_that_ends_in_joint_consensus() {
 
 #[test]
 fn detects_sold_out_while_another_lane_has_units() {
-    // A lane is one shard's share of a product's stock. The linearizability check covers one lane at a time,
-    // so it also detects this bug if the lane that answered "sold out" had itself gained the units.
+    // A lane is one shard's share of a product's stock. The bug answers "sold out" although a lane has just
+    // gained units. If that lane is the one that answered, the per-lane linearizability check fails too.
     assert_detected(3, "lane-gains-ignored", 40, &["linearizability", "lanes (I20)"]);
 }
 
@@ -138,8 +139,8 @@ fn detects_ack_before_sync_with_one_node() {
     assert_detected(1, "ack-before-sync", 40, &["log conflict", "durability", "failed to start: "]);
 }
 
-/// Uses one node. A larger cluster would hide the loss of events, because a replica fetches lost events from
-/// its peers.
+/// With this bug, Raft log entries are purged before their events are synced to the event journal, so a crash
+/// loses events. The test uses one node, because a replica with peers would fetch the lost events from them.
 #[test]
 fn detects_log_purged_before_journal_sync_with_one_node() {
     assert_detected(1, "purge-before-journal", 40, &["delivery (I13)", "journal (I13)"]);

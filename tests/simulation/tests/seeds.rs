@@ -21,6 +21,7 @@ struct CampaignSummary {
 /// The JSON output of `simulation replay`.
 #[derive(Debug, Deserialize)]
 struct RunReport {
+    /// A hash of the run's log of events.
     trace: u64,
     counts: BTreeMap<String, u64>,
     violations: Vec<String>,
@@ -52,8 +53,8 @@ fn three_node_runs_keep_invariants_and_cover_every_fault() {
     assert!(summary.violations.is_empty(), "{:#?}", summary.violations);
     assert_eq!(summary.seeds, total_seeds);
     assert!(summary.missing.is_empty(), "too rare: {:?} in {:#?}", summary.missing, summary.counts);
-    // Skip the fault that kills a node during joint consensus, because it occurs only in runs that change the
-    // membership. The check of `summary.missing` above already covers it.
+    // Leave out the fault that kills a node during joint consensus. It is too rare for the minimum below,
+    // because only runs that change the membership have it. The check of `summary.missing` above covers it.
     let is_counted =
         |kind: &str| kind.starts_with("faults effective: ") && !kind.ends_with("joint consensus");
     let effective = summary.counts.iter().filter(|(kind, _)| is_counted(kind));
@@ -138,8 +139,8 @@ fn clusters_of_one_five_and_seven_nodes_keep_invariants() {
     }
 }
 
-/// Seeds that exposed bugs in earlier builds. A seed produces a different run in a different build, so each
-/// of those bugs also has its own test.
+/// Seeds that exposed bugs in earlier builds. A code change can alter a seed's run, so these seeds may no
+/// longer trigger those bugs. Each of the bugs therefore also has its own test.
 const REGRESSION_SEEDS: [&str; 11] =
     ["33", "44", "54", "66", "841", "1041", "1529", "2571", "2749", "3062", "3484"];
 

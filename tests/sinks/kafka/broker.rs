@@ -140,8 +140,8 @@ impl Broker {
     /// Starts the broker and waits until it serves clients.
     pub(crate) fn start(&mut self) {
         let log = fs::File::create(self.file("broker.log")).expect("the file is created");
-        // `SHARED_BROKER` is a static and is never dropped, so a shell supervises the broker. When this process
-        // exits, the shell's input closes, and the shell kills the broker and removes its directory.
+        // `SHARED_BROKER` is a static and is never dropped, so a shell supervises the broker. When this
+        // process exits, the shell's input closes, and the shell kills the broker and removes its directory.
         let script = r#"java "$@" & read -r keep; kill -9 $!; wait; [ "$keep" ] || rm -r "$0""#;
         let supervisor = Command::new("sh")
             .args(["-c", script])

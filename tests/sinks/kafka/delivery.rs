@@ -1,4 +1,5 @@
-//! Tests that a cluster's events reach Kafka despite a broker outage and a killed leader.
+//! Tests that a cluster's Kafka sink (event exporter) delivers every event despite a broker outage and a
+//! killed leader.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs;
@@ -17,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// The nodes' clocks start this far in the past, so that resetting them makes an order old enough to archive.
 const TWO_DAYS_MS: i64 = 2 * 24 * 3_600_000;
 
-/// Maps a CloudEvents type and a Kafka message key to their events, in order. Each event is paired with its
+/// Events grouped by CloudEvents type and Kafka message key, in order. Each event is paired with its
 /// CloudEvents id.
 type EventsByTypeAndKey = BTreeMap<(String, String), Vec<(String, Value)>>;
 
@@ -34,8 +35,8 @@ async fn every_event_arrives_in_order_per_product_despite_a_broker_outage_and_a_
     fs::write(cluster.config_path(), config).expect("the file is written");
     NODE_IDS.into_iter().for_each(|node| cluster.install_clock(node).set_offset_ms(-TWO_DAYS_MS));
     cluster.start_all().await;
-    // A replay request succeeds only once every shard has subscribed the sink, so use it as a readiness
-    // check.
+    // Wait until every shard has registered the sink as an event consumer. A request to replay the sink's
+    // events succeeds only then, so it serves as the check.
     let replay =
         ApiRequest::post("/v1/sinks/bus/replay").with_admin_token().body(json!({ "from": "oldest" }));
     wait_until("the sink is subscribed", TIMEOUT, || async {
@@ -72,8 +73,8 @@ async fn every_event_arrives_in_order_per_product_despite_a_broker_outage_and_a_
     let leader = cluster.leader_of("finished").await;
     assert!(cluster.stop(leader).await.success());
 
-    // Archive the refunded order before the broker returns. The sink must then read the archive to find the
-    // refund's product id, which is the message key.
+    // Test that the sink can read archived orders. The refund event's message key is the order's product id,
+    // so let the order move to the on-disk archive before the broker returns.
     cluster.kill(&cluster.other_nodes(leader));
     NODE_IDS.into_iter().for_each(|node| cluster.clock(node).set_offset_ms(0));
     cluster.start_and_wait(&NODE_IDS).await;
@@ -132,7 +133,8 @@ async fn sink_shards(cluster: &Cluster) -> Vec<Value> {
     sinks["sinks"][0]["shards"].as_array().cloned().unwrap_or_default()
 }
 
-/// Erases a buyer's personal data, and causes an event of every other type except disputes.
+/// Sells, refunds and archives `product`, and erases a buyer's personal data. This causes an event of each
+/// type except disputes.
 async fn sell_refund_and_archive(cluster: &Cluster, product: &str) {
     let call = async |request: ApiRequest| {
         let response = cluster.api.call(1, &request).await;

@@ -134,7 +134,7 @@ async fn tls_and_sasl_work_and_their_failures_name_the_setting() {
     }
 
     let wrong_password = format!("{PASSWORD}!");
-    // `127.1` is the same address, but the broker's certificate does not list that spelling.
+    // `127.1` is short for `127.0.0.1`, but the broker's certificate does not list the short form.
     let brokers_not_in_certificate = vec![SHARED_BROKER.sasl_ssl.replace("127.0.0.1", "127.1")];
     let cases: [(Options, &[&str]); 7] = [
         (

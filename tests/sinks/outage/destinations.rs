@@ -29,8 +29,8 @@ impl DeliveredOrder {
     fn from_event(event: &Value) -> DeliveredOrder {
         let id: EventId = event["id"].as_str().and_then(|id| id.parse().ok()).expect("an event id");
         let order = event["data"]["id"].as_str().and_then(|id| id.parse().ok()).expect("an order id");
-        // In an event id, `random_bits` returns the sequence number with two constant bits on top. Clear
-        // those two bits.
+        // An event id stores the event's sequence number in place of its random bits. `random_bits` also
+        // returns the two UUID variant bits above that number, so clear them.
         DeliveredOrder { order, sequence: id.random_bits() << 2 >> 2 }
     }
 }
@@ -143,7 +143,7 @@ impl Destinations {
     }
 
     async fn read_postgres(&self) -> Vec<DeliveredOrder> {
-        // `xmin` is the id of the transaction that wrote the row.
+        // Sort by `xmin`, the id of the transaction that wrote the row, to get the order of arrival.
         let sql = "SELECT id::text, sequence FROM flashsale.orders ORDER BY xmin::text::bigint, sequence";
         let rows = self.postgres.connect_as_admin().await.query(sql, &[]).await.expect("the orders are read");
         let to_delivered_order = |row: tokio_postgres::Row| DeliveredOrder {

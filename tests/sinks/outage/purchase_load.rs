@@ -1,5 +1,6 @@
-//! Generates purchases of free products, for which one request creates an order. The clients write raw HTTP
-//! to save CPU time, because they share the machine with the nodes under test.
+//! Generates purchases of free products. A free product needs no payment, so a single request creates an
+//! order. The clients write raw HTTP to save CPU time, because they share the machine with the nodes under
+//! test.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,5 +1,5 @@
-//! Tests the backfill of a PostgreSQL sink, which writes a shard's events to a database. If the sink has
-//! missed events, it copies the shard's current state instead.
+//! Tests the backfill of the PostgreSQL sink. The sink normally writes a shard's events to a database. If it
+//! has missed events, it runs a backfill, which copies the shard's current state instead.
 
 use engine::command::Refund;
 use engine::{Command, RefundId};
@@ -78,8 +78,8 @@ async fn backfill_applies_missed_changes_and_refuses_a_stale_leader() {
         format!("bob|gift|expired|NULL\n[erased]|NULL|paid|{order}")
     );
 
-    // This replay starts after the new order's events. The gap triggers a backfill, so the order still
-    // reaches the database.
+    // Create an order, and move the sink's position past the order's events. The skipped events trigger a
+    // backfill, so the order still reaches the database.
     shard.buy("hat", "cy");
     shard.replay(&sink, shard.events.len() as u64).await.expect("a backfill");
     assert_eq!(

@@ -83,8 +83,8 @@ async fn sink_added_later_stays_in_sync_through_failover_erasure_and_replay() {
         .idempotency_key("restock");
     assert!(cluster.api.call(1, &restock.body(json!({ "delta": 10, "reason": "found" }))).await.is_success());
 
-    // The table lock blocks the shard leader's write to PostgreSQL, so the leader is killed in
-    // mid-transaction.
+    // Kill the shard leader in the middle of a PostgreSQL transaction. The table lock keeps the leader's
+    // write waiting until then.
     query_as_text(&db, "BEGIN; LOCK flashsale.orders").await;
     sell(&cluster, &products, 5..10).await;
     let leader = cluster.leader_of(&products[0].id).await;

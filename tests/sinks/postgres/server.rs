@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 
 pub(crate) const PASSWORD: &str = "password-of-a-test";
-/// Debian's installation directory, which is not on `PATH`.
+/// The directory in which Debian installs PostgreSQL. It is not on `PATH`.
 const DEBIAN_DIR: &str = "/usr/lib/postgresql";
 /// A shell script that mounts a small tmpfs in a private namespace. It then enters a second namespace as a
 /// non-root user, because PostgreSQL refuses to run as root.
@@ -143,7 +143,7 @@ pub(crate) async fn query_as_text(client: &Client, sql: &str) -> String {
     Vec::from_iter(rows).join("\n")
 }
 
-/// Finds a program in `FLASHSALE_POSTGRES_BIN`, in Debian's newest version, or on `PATH`.
+/// Finds a program in `FLASHSALE_POSTGRES_BIN`, in the newest PostgreSQL that Debian installed, or on `PATH`.
 fn find_postgres_program(name: &str) -> PathBuf {
     let versions = std::fs::read_dir(DEBIAN_DIR).into_iter().flatten().flatten();
     let debian =

@@ -130,7 +130,7 @@ impl TestShard {
         self.confirm(reservation)
     }
 
-    /// Moves the orders of archived products out of memory.
+    /// Moves the orders of archived products from the shard into simulated archive files.
     pub(crate) fn archive_orders(&mut self) {
         for orders in self.shard.snapshot().into_archive_files(self.now) {
             let number = self.shard.snapshot().archive_manifest().generation();

@@ -1,7 +1,8 @@
 //! Adds units to a product, or removes available units.
 //!
-//! A product's stock can be split into lanes, each of which is one shard's share. Commands and their results
-//! then use the totals over all lanes, but units can be removed only from lane 0.
+//! A product's stock can be split across shards, and each shard's share is called a lane. The quantities in a
+//! command and its result are totals over all lanes. The adjustment itself changes only lane 0, so it can
+//! remove only the units that are available there.
 
 use super::product_edit;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};

@@ -74,10 +74,10 @@ fn describe_file(id: ArchiveFileId, orders: &[ArchivedOrder]) -> Option<ArchiveF
     })
 }
 
-/// Returns whether the product's archived orders may still count against a per-buyer limit that spans its
-/// product group. That is possible if a product in the group has such a limit, or is not archived and so can
-/// still get one. If this returns `false`, the caller forgets how many units each buyer bought, so a product
-/// that joins the group later does not count these orders.
+/// Returns whether a per-buyer limit on the whole product group may still need to count this product's
+/// archived orders. That is so if a product in the group has such a limit, or is not archived and so can
+/// still get one. If this returns `false`, the caller forgets how many units each buyer bought. A product
+/// that joins the group later then does not count these orders.
 fn may_count_against_group_limit(shard: &Shard, product: StorageSlot) -> bool {
     let mut members = shard.products.iter_same_group(product);
     members.any(|member| !member.archived || member.terms.max_per_buyer_in_group.is_some())
@@ -97,8 +97,8 @@ fn remove_order(shard: &mut Shard, slot: StorageSlot, keeps_buyer_unit_count: bo
     shard.remove_order_and_refunds(slot);
 }
 
-/// Frees the unused parts of the arrays that are indexed by [`StorageSlot`]. Freeing them after every removal
-/// would slow down a running sale.
+/// Frees the unused parts of the arrays that are indexed by [`StorageSlot`]. This is done when archiving,
+/// because doing it after every removal would slow down a running sale.
 fn release_unused_memory(shard: &mut Shard) {
     shard.buyers.release_unused();
     shard.orders.release_unused_memory();

@@ -1,6 +1,6 @@
 //! Starts an external payment, which the merchant collects outside this server. The payment deadline derives
-//! from the reservation's expiry, not from the checkout time, so repeated checkouts cannot hold the units for
-//! longer.
+//! from the reservation's expiry, not from the checkout time. A buyer therefore cannot keep the reserved
+//! units longer by checking out again.
 
 use super::order;
 use crate::shard::context::{ApplyContext, HandlerResult};

@@ -16,6 +16,8 @@ pub(super) fn subscribe(ctx: &mut ApplyContext<'_>, consumer: &ConsumerName) -> 
     ctx.check_idempotency_key_unused()?;
     if is_new {
         let sequence = ctx.shard.event_sequence;
+        // Events are written to disk (journaled) only while the shard has a consumer. This is the first
+        // consumer, so record where the journal starts.
         if ctx.is_state_machine_v2() && !ctx.shard.outbox.has_consumers() {
             ctx.shard
                 .outbox

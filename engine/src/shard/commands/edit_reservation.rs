@@ -165,8 +165,9 @@ fn move_units_for_quantity(
 fn store_edited_hold(shard: &mut Shard, slot: StorageSlot, edited: Reservation) {
     let hold = shard.reservations.at(slot);
     let (old_amount, old_deadline) = (hold.amount, hold.expires_at());
-    // A payment attempt that started under state machine version 1 has no amount of its own. Give it the
-    // hold's old amount now, because its cancellation may still be in progress.
+    // A payment attempt from state machine version 1 stores no amount and uses the hold's amount instead.
+    // Such an attempt may still be being cancelled, so copy the old amount into it before the edit takes
+    // effect.
     shard.change_saga(slot, |saga| {
         for payment in &mut saga.attempts {
             payment.terms.0.amount.get_or_insert(old_amount);

@@ -27,14 +27,15 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, buyer: &BuyerId) -> HandlerResult 
     shard.erase_entries(buyer);
     if let Some(from) = shard.buyers.find(hashing::hash_text(&secret, buyer), buyer) {
         let to = shard.buyers.find_or_add(&secret, &BuyerId::erased());
-        // A buyer record is removed when its reference count reaches zero, so add a reference to both buyers
-        // until all records have moved.
+        // Hold an extra reference to both buyers while the reservations, orders and idempotency records move.
+        // Otherwise a buyer could be removed midway, when its reference count reaches zero.
         [from, to].into_iter().for_each(|slot| shard.buyers.add_ref(slot));
         move_records(shard, from, to);
         [from, to].into_iter().for_each(|slot| shard.buyers.remove_ref(slot));
     }
-    // Old orders are moved to archive files. Advancing the archive's change counter (its generation) makes
-    // the shard refuse any file that is being written now, which could contain the buyer's data.
+    // Old orders are moved to archive files in the background, and a file that is being written now could
+    // contain the buyer's data. Advance the archive's generation, so that the shard refuses files that were
+    // started earlier.
     shard.archive.advance_generation(&mut shard.digest);
     ctx.emit(|_| EventPayload::Erasure(buyer.clone()));
     let tombstone = Tombstone {
@@ -83,8 +84,8 @@ fn check_buyer_inactive(shard: &Shard, buyer: &BuyerId) -> Result<(), Refusal> {
     Err(Refusal::Conflict(state))
 }
 
-/// Returns whether a payment, capture or refund of the buyer is unfinished. A succeeded refund does not
-/// count, although it is still polled in case the bank returns it.
+/// Returns whether a payment, capture or refund of the buyer is unfinished. A succeeded refund counts as
+/// finished, although the provider is still polled in case the refund later fails at the buyer's bank.
 fn has_open_payment(shard: &Shard, buyer: StorageSlot) -> bool {
     let is_pending = |order: StorageSlot| {
         let mut refunds = shard.refunds.iter_for_order(order, None).map(|slot| shard.refunds.at(slot));

@@ -1,5 +1,6 @@
-//! Transfers units between lanes: send at the source, receive at the destination, settle at the source. A
-//! lane is one shard's share of a product's stock.
+//! Transfers units between stock lanes. A lane is one shard's share of a product's stock. A transfer has
+//! three steps: the source sends the units, the destination receives them, and the source settles the
+//! transfer.
 //!
 //! Transfers between two lanes are numbered consecutively. The number makes each step idempotent, so any node
 //! that finds a pending transfer can resume it.
@@ -46,8 +47,8 @@ pub(super) fn receive(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> Ha
         return refuse_mismatch(source_link.last_received_number);
     }
     let stock = ctx.shard.products.at(slot).stock;
-    // The stock of all lanes together is at most `STOCK_MAX`, so only a transfer that was never sent fails
-    // here.
+    // The stock of all lanes together is at most `STOCK_MAX`, so units that really left another lane always
+    // fit. This check refuses only a transfer that was never sent.
     if transfer.units > STOCK_MAX.saturating_sub(stock.total) {
         return Err(Refusal::Invalid(InvalidField::Delta));
     }
@@ -81,8 +82,8 @@ fn conflicts_with_pending(transfer: &LaneTransfer, destination_link: &LaneLink) 
         && transfer.units != destination_link.units_in_transit
 }
 
-/// Validates a transfer. Returns the product's storage index and the state of the transfers between the lanes
-/// `local` and `peer`, as recorded by `local`.
+/// Validates a transfer. Returns the product's storage slot, and the `local` lane's record of its transfers
+/// with the `peer` lane.
 fn validate_and_find_link(
     ctx: &ApplyContext<'_>,
     transfer: &LaneTransfer,

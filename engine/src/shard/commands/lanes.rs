@@ -11,8 +11,8 @@ use crate::state::product::Product;
 use crate::types::lane::{LaneTerms, LaneUsage, SyncLane};
 use crate::types::{InvalidField, ProductId, Refusal, Stock};
 
-/// Creates or updates a lane other than lane 0 with the terms from lane 0. Ignores the shard's limit on the
-/// number of products, because the product already exists on lane 0 and its buyers need every lane.
+/// Creates or updates a lane other than lane 0 with the terms from lane 0. Buyers need every lane of an
+/// existing product, so this ignores the shard's limit on the number of products.
 pub(super) fn sync_terms(
     ctx: &mut ApplyContext<'_>,
     SyncLane { lane, source_terms }: &SyncLane,

@@ -1,6 +1,5 @@
-//! Starts a payment for a reservation through the payment provider (Stripe). The deadline for releasing the
-//! reserved units is fixed when the reservation is created, so retrying a payment cannot hold them for
-//! longer.
+//! Starts a payment for a reservation through the payment provider (Stripe). Retrying a payment cannot keep
+//! the units reserved for longer, because their release deadline is fixed when the reservation is created.
 
 use super::{order, reservation_checks};
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};

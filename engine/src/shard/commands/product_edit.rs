@@ -6,8 +6,8 @@ use crate::types::{
     CommandSuccess, ConflictState, InvalidField, ProductDetails, ProductId, Refusal, SaleTerms,
 };
 
-/// Finds a product to edit. If its stock is split into lanes (one share per shard), only the shard with lane
-/// 0 accepts edits.
+/// Finds a product to edit. A product's stock may be split across shards into shares called lanes. Only the
+/// shard that holds lane 0 accepts edits.
 pub(super) fn find_editable(ctx: &ApplyContext<'_>, product: &ProductId) -> Result<StorageSlot, Refusal> {
     let slot = find_any_lane(ctx, product)?;
     if ctx.shard.products.at(slot).lane_index() == 0 {

@@ -28,8 +28,8 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ProviderEvent) -> Handle
     OK_NO_RESPONSE
 }
 
-/// Counts the event for the payment attempt that uses the event's intent, which triggers a poll of that
-/// intent. If no attempt matches, or the event names no intent, counts the event for the last attempt.
+/// Increments the event counter of the payment attempt that uses the event's intent. The increment triggers a
+/// poll of that intent. If no attempt matches, or the event names no intent, the last attempt is used.
 fn record_for_payment(
     ctx: &mut ApplyContext<'_>,
     slot: StorageSlot,
@@ -57,11 +57,10 @@ fn record_for_refund(ctx: &mut ApplyContext<'_>, slot: StorageSlot, event_hash: 
             refund.event_counter.increment();
         }
     });
-    // A delayed request from an earlier leader can create a refund at the provider after this shard has
-    // reduced that refund or recorded it as failed. To detect this, request a sync, which reads all of the
-    // payment's refunds from the provider.
-    // Only two cases need the sync. Under state machine version 2, a reduction or failure has set the order's
-    // `changes_at_provider`. Version 1 did not set that field, so a refused refund needs the sync too.
+    // Request a sync (a read of all the payment's refunds) if this shard may have reduced the refund's amount
+    // or recorded it as failed. A delayed request from an earlier leader could still have created the
+    // original refund at the provider. Since state machine version 2, a reduction or failure sets the order's
+    // `changes_at_provider`. Version 1 did not set that field, so also check `is_refused`.
     let refund = ctx.shard.refunds.at(slot);
     if is_new && (ctx.shard.orders.at(refund.order).changes_at_provider().is_some() || refund.is_refused()) {
         ctx.request_payment_sync(refund.order);

@@ -37,8 +37,8 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> HandlerResult
     Ok((CommandSuccess::Refunded(command.id), IdempotencyTarget::Refund(refund)))
 }
 
-/// Returns whether the order is cancelled, or its whole amount is refunded or being refunded. A free order
-/// can be refunded once.
+/// Returns whether the order is cancelled, or its whole amount is refunded or being refunded. An order with a
+/// zero amount counts as refundable until it has been refunded once.
 fn has_nothing_to_refund(order: &Order) -> bool {
     let is_final = matches!(order.status, OrderStatus::Refunded | OrderStatus::Cancelled);
     is_final || (order.amount > 0 && order.refundable_amount() == 0)
@@ -63,7 +63,7 @@ fn validated_amount(order: &Order, command: &Refund) -> Result<u64, Refusal> {
 }
 
 /// Starts a refund through the payment provider and deducts it from the refundable amount. The units stay
-/// sold until the refund succeeds, because the buyer keeps the goods if it fails.
+/// sold until the refund succeeds, because the buyer keeps the goods if the refund fails.
 fn start_provider_refund(
     ctx: &mut ApplyContext<'_>,
     command: &Refund,

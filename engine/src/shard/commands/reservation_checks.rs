@@ -45,8 +45,8 @@ pub(in crate::shard) fn find_product(
     }
     let slot = shard.products.find(secret, &command.product).ok_or(Refusal::NotFound)?;
     let Product { terms, lane, .. } = shard.products.at(slot);
-    // A product's stock can be split into lanes, each on a different shard. A buyer may use only one of them,
-    // the home lane. Otherwise no shard could enforce the buyer's purchase limits exactly.
+    // A product's stock can be split into lanes, each on a different shard. Each buyer may use only one lane,
+    // the home lane, so that a single shard counts all of the buyer's units against the purchase limits.
     if lane
         .as_ref()
         .is_some_and(|lane| lane.index != home_lane(&command.product, &command.buyer, terms.lane_count))
@@ -231,8 +231,8 @@ fn check_conflicts(
 
 impl Shard {
     /// Returns the availability for a command that takes `units` of a product's stock. Unlike
-    /// [`Shard::check_attempt`], it checks nothing and applies no buyer limit. Returns `None` if the product
-    /// is unknown.
+    /// [`Shard::check_reservation_attempt`], it checks nothing and applies no buyer limit. Returns `None` if
+    /// the product is unknown.
     pub fn stock_availability(&self, product: &str, units: u32) -> Option<Availability> {
         let slot = self.products.find(self.secret.as_ref()?, product)?;
         Some(Availability {
@@ -275,7 +275,7 @@ pub struct StockClaim {
 }
 
 impl StockClaim {
-    /// `group` is set if the product has a group limit.
+    /// `group` is the product group's number, or `None` if the product sets no per-buyer limit for its group.
     fn new(units: u32, product: StorageSlot, group: Option<u32>, buyer_hash: u64) -> StockClaim {
         let hash_of = |kind: u64, number: u32| hashing::hash_random_bits(kind << 32 | u64::from(number));
         let by_buyer = |hash: u64| hashing::hash_random_bits(buyer_hash ^ hash);

@@ -62,8 +62,8 @@ pub(in crate::shard) fn reserve_on_behalf(
 ) -> Result<StorageSlot, Refusal> {
     let shard = &*ctx.shard;
     let secret = shard.secret.ok_or(Refusal::NotReady)?;
-    // Each reservation sees a different `event_sequence`, so its ids differ. The secret makes them
-    // unguessable.
+    // Derive the reservation id and the order id from `event_sequence`, which differs for each reservation.
+    // Hashing with the shard's secret key makes the ids unguessable.
     let candidate_ids = |attempt: u64| {
         let hash = keyed_hash(&secret, [shard.event_sequence, attempt].map(u64::to_le_bytes).as_flattened());
         let (words, _) = hash.as_chunks();
@@ -95,8 +95,8 @@ pub(in crate::shard) fn reserve_on_behalf(
     Ok(slot)
 }
 
-/// Moves the units from the available stock to `target_counter`, stores the reservation and counts it against the
-/// buyer's limits. The caller must start the expiry timer.
+/// Moves the units from the available stock to `target_counter`, stores the reservation and counts it against
+/// the buyer's limits. The caller must start the expiry timer.
 pub(super) fn insert_reservation(
     ctx: &mut ApplyContext<'_>,
     command: &Reserve,

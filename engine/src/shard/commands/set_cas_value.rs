@@ -1,5 +1,5 @@
-//! Replaces a versioned value by compare-and-set. Each shard stores one such value on behalf of the server,
-//! and the engine does not interpret it. The new version must be the current version plus one.
+//! Replaces a shard's compare-and-set (CAS) register: a versioned value that the server stores in the shard,
+//! and that the shard treats as opaque bytes. The new version must be the current version plus one.
 
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::types::command::CasRegister;

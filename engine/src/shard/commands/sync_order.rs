@@ -1,5 +1,6 @@
-//! Commands that request a payment sync: the node rereads an order's payment from the payment provider, to
-//! find refunds and disputes that were made there. A later command applies the result.
+//! Commands that request a payment sync. In a sync, the node rereads an order's payment from the payment
+//! provider, to find refunds and disputes that were made there. A later command applies the result. This
+//! module also records how far the provider's events have been handled.
 
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
 use crate::state::hashing;
@@ -37,8 +38,8 @@ pub(super) fn on_provider_event(ctx: &mut ApplyContext<'_>, command: &PaymentCha
     OK_NO_RESPONSE
 }
 
-/// Records that the provider's events for `account` have been handled up to the time `cursor`. The stored
-/// time never decreases.
+/// Records that the events of the provider account `account` have been handled up to the time `cursor`. The
+/// stored time never decreases.
 pub(super) fn advance_provider_cursor(
     ctx: &mut ApplyContext<'_>,
     account: &AccountName,

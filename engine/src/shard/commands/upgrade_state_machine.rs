@@ -7,8 +7,8 @@ use crate::types::{InvalidField, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &UpgradeStateMachine) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
-    // A replica that does not support the version would refuse here and diverge from the others. To prevent
-    // that, such a replica exits before applying the batch.
+    // The upper bound depends on the replica's build, but this check cannot make replicas diverge: a replica
+    // that does not support the requested version exits before it applies the command.
     if !(ctx.shard.state_machine_version..=ctx.shard.max_state_machine_version).contains(&command.version) {
         return Err(Refusal::Invalid(InvalidField::StateMachineVersion));
     }

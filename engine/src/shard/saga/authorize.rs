@@ -1,6 +1,4 @@
-//! Handles a card authorization: the reservation becomes an order as soon as its payment is authorized. In
-//! this file, `slot` is the reservation's index in storage, and `attempt` is the number of its payment
-//! attempt.
+//! Handles a card authorization: the reservation becomes an order as soon as its payment is authorized.
 
 use super::{InvalidTransition, TransitionResult};
 use crate::codec::Extension;

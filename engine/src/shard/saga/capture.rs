@@ -90,7 +90,8 @@ impl ApplyContext<'_> {
             let restocked = self.restock_remaining_units(order);
             let is_restocked = self.freeze_on_violation(product, restocked).is_ok();
             let mut refunds = self.shard.pending_tasks.open_refunds(id).collect::<Vec<_>>();
-            // Sort by id so that all replicas use the same order. Storage slots can differ between replicas.
+            // Sort by id so that all replicas fail the refunds in the same sequence. Storage slots can differ
+            // between replicas.
             refunds.sort_unstable_by_key(|&refund| self.shard.refunds.at(refund).id);
             for refund in refunds {
                 if self.shard.refunds.at(refund).order == order {

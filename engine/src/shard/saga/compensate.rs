@@ -26,17 +26,18 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    /// Handles a report that the refund succeeded. The report has no refund id, so it could be about an
-    /// earlier refund that has since failed at the buyer's bank. The report is therefore accepted only once
-    /// the current refund's id is recorded. Later polls of the payment provider use that id to verify the
-    /// success.
+    /// Handles a report from the payment saga that the refund succeeded. The report is accepted only once the
+    /// current refund's id is recorded, so that later polls of the payment provider can verify the success.
+    /// This is needed because the report has no refund id: it could be about an earlier refund that has since
+    /// failed at the buyer's bank.
     pub(super) fn on_compensated(&mut self, slot: StorageSlot, attempt: u8) -> TransitionResult {
         let payment = self.payment_attempt(slot, attempt)?;
         match payment.stage {
             PaymentStage::Compensating if payment.compensating_refund_id.is_some() => {
                 let now = self.now();
                 self.change_payment_attempt(slot, attempt, |payment| {
-                    // A succeeded refund is polled for a limited period, which starts now.
+                    // A succeeded refund can still fail, so it is polled for a limited period that starts
+                    // now.
                     payment.step_started_at = now;
                     payment.set_stage(PaymentStage::Closed);
                 });
@@ -48,10 +49,12 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Handles a report that the refund failed, by requesting another refund. `step_started_at` must
-    /// increase, because it is part of the idempotency key sent to the payment provider. The report has no
-    /// refund id, so it may be about an earlier refund. The next call to the provider therefore first looks
-    /// for an existing refund that has not failed.
+    /// Handles a report that the refund failed, by requesting another refund. The new refund needs a new
+    /// idempotency key at the payment provider. That key includes `step_started_at`, so this time must
+    /// increase.
+    ///
+    /// The report has no refund id, so it may be about an earlier refund. To avoid refunding twice, the next
+    /// call to the provider first looks for an existing refund that has not failed.
     pub(super) fn on_compensation_failed(&mut self, slot: StorageSlot, attempt: u8) -> TransitionResult {
         let payment = self.payment_attempt(slot, attempt)?;
         let had_refund_succeeded =

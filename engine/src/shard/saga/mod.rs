@@ -1,10 +1,10 @@
 //! The payment saga: the state machine of one attempt to pay for a reservation through the provider (Stripe).
 //!
-//! The saga authorizes the payment, creates the order and captures the amount. Each provider call is a
-//! [`PaymentTask`](crate::types::saga::PaymentTask) derived from the state. If a call's result is invalid in
-//! the current stage, it is refused without effect. However, if the provider authorizes or captures a payment
-//! that the saga has given up, the saga always records that, because it must undo the payment. Refunding such
-//! a capture is called compensating.
+//! The saga authorizes the payment, creates the order and captures the amount. The saga's state determines
+//! its next provider call, a [`PaymentTask`](crate::types::saga::PaymentTask). A call result that is invalid
+//! in the current stage is refused without effect. However, the provider may authorize or capture a payment
+//! after the saga has given up on it. The saga always records such a result, because it must undo the
+//! payment. Refunding such a capture is called compensating.
 //!
 //! Each table cell gives the attempt's next stage. `–` means refused and `=` means accepted without effect.
 //! "Reverts" means that the reservation goes from `paying` back to `held`, or to `expired` if its time is up.
@@ -49,8 +49,9 @@
 //! even if the attempt was already closed. Every succeeded refund is polled for thirty more days, because it
 //! can still fail at the buyer's bank and the webhook may be lost.
 //!
-//! `Unchanged` and `RefundUnchanged` are accepted without a transition. Every accepted result also marks as
-//! handled the provider's webhook events that arrived before the call started.
+//! `Unchanged` and `RefundUnchanged` are accepted without a transition. Every accepted result also
+//! acknowledges the provider's webhook events that arrived before the call started, so those events cause no
+//! further call.
 //!
 //! The table also applies to a reservation's earlier attempts, which are all declined, unsettled,
 //! compensating or closed. A reservation is `paying` only while its last attempt is queued, started, created,

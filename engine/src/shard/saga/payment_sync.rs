@@ -1,14 +1,14 @@
 //! Updates an order from a fresh read of its payment at the payment provider. Such a read is called a sync.
 //! It finds refunds made in the provider's dashboard and disputes opened by the buyer's bank.
 //!
-//! A provider event only requests a sync, so repeated or reordered events do no harm. Refunds are matched by
-//! the provider's refund id, and their status only advances. Syncs and the results of single refund calls can
-//! therefore be applied in any order.
+//! Repeated or reordered provider events do no harm, because an event only requests a sync. Syncs and the
+//! results of refund calls can also be applied in any order, because refunds are matched by the provider's
+//! refund id and their status only advances.
 //!
-//! The result of a failed refund call has no provider id. The failure may belong to an earlier leader's call,
-//! while another call created the refund. Every recorded failure is therefore followed by a sync. If the sync
-//! shows that the refund has not failed, the original record stays failed, and the refund gets a new record
-//! as if it had been made directly at the provider.
+//! A sync follows every refund failure that is recorded, because the refund may exist anyway: an earlier
+//! leader's call may have failed while another call created the refund. The failure has no provider id that
+//! would reveal this. If the sync shows that the refund has not failed, the original record stays failed. The
+//! refund then gets a new record, as if it had been made directly at the provider.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -60,8 +60,9 @@ impl ApplyContext<'_> {
             order.pending_sync_request().is_some_and(|request| last_covered_request >= request);
         let paid = payment.captured_amount.min(total);
         let updates = self.match_refunds(slot, &payment.refunds, covers_all_requests);
-        // The provider never refunds more than it captured. If the refunds add up to more, the read is out
-        // of date: one of its refunds has since failed and been replaced.
+        // Among other checks, reject a read whose refunds add up to more than was captured. The provider
+        // never allows that, so the read is out of date: one of its refunds has since failed and been
+        // replaced.
         if !is_requested
             || order.capture_status() != CaptureStatus::Captured
             || paid == 0
@@ -74,16 +75,16 @@ impl ApplyContext<'_> {
             changes_at_provider.uncaptured_amount = total - paid;
             changes_at_provider.sync_requests.mark_polled(last_covered_request);
         });
-        // Apply failures first, so that the order never appears fully refunded in between and is restocked in
-        // error.
+        // Apply failures first. Otherwise the order could briefly appear fully refunded, which would wrongly
+        // put its units back on sale.
         let (failures, others): (Vec<_>, Vec<_>) =
             updates.iter().partition(|update| update.status == RefundStatus::Failed);
         let is_unrecorded = |update: &&RefundUpdate<'_>| {
             update.slot.is_some_and(|slot| self.shard.refunds.at(slot).status() != RefundStatus::Failed)
         };
         if !covers_all_requests && failures.iter().any(is_unrecorded) {
-            // The read for the latest sync request may have finished before these refunds failed, so request
-            // another read.
+            // Every newly recorded failure must be followed by another read. A sync is already pending, but
+            // its read may have finished before these refunds failed, so request a new one.
             self.request_payment_sync(slot);
         }
         failures.into_iter().chain(others).for_each(|update| self.update_refund(slot, update));

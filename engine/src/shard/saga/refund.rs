@@ -11,11 +11,11 @@ use crate::types::saga::{PaymentTaskReport, ProviderResult};
 use crate::types::view::{CaptureStatus, RefundStatus};
 use crate::types::{DeclineCode, ProviderRefundId};
 
-/// The provider's code for refusing a refund because nothing is left.
+/// The provider's error code for a refund of a payment that is already fully refunded.
 const ALREADY_REFUNDED_CODE: &str = "charge_already_refunded";
 
 impl ApplyContext<'_> {
-    /// Applies the result of a provider call to a refund. Refuses it until the payment is captured.
+    /// Applies a provider call's result to a refund. Refuses the result until the payment is captured.
     pub(in crate::shard) fn apply_refund_report(
         &mut self,
         slot: StorageSlot,
@@ -43,8 +43,9 @@ impl ApplyContext<'_> {
             Some(recorded_id) if recorded_id == id => Ok(()),
             None if provider_refund.status == RefundStatus::Pending => {
                 self.change_provider_refund(slot, |refund| refund.id = Some(id.clone()));
-                // The amount was lowered, but an earlier leader may have created the refund with the original
-                // amount. Reread the payment from the provider (a sync) to learn the real amount.
+                // If the refund's amount was lowered, an earlier Raft leader may already have sent the
+                // original amount to the provider. Reread the payment from the provider to learn the real
+                // amount.
                 let refund = self.shard.refunds.at(slot);
                 if refund.is_reduced() {
                     self.request_payment_sync(refund.order);
@@ -89,8 +90,8 @@ impl ApplyContext<'_> {
         if status == RefundStatus::Succeeded {
             self.emit_order_event(order);
         }
-        // The order was already refunded in full at the provider. The operator still wants it restocked,
-        // which happens once the full refund has been read from the provider.
+        // The operator asked for a restock, but the order was already fully refunded at the provider. Keep
+        // the request, so that the order is restocked once that full refund is read from the provider.
         if self.is_state_machine_v2()
             && self.shard.refunds.at(slot).wants_restock
             && **code == *ALREADY_REFUNDED_CODE
@@ -98,8 +99,8 @@ impl ApplyContext<'_> {
             self.shard.change_provider_payment(order, |payment| payment.wants_restock = true);
         }
         // Reread the payment for two reasons. The provider usually refuses because of a refund or dispute
-        // that is not recorded yet. Also, the refused request may be an earlier leader's, and a later request
-        // may have created the refund.
+        // that is not recorded yet. Also, the refund may exist after all: this refusal may answer an earlier
+        // Raft leader's request, and a later request may have succeeded.
         self.request_payment_sync(order);
         Ok(())
     }

@@ -44,8 +44,8 @@ impl Shard {
     /// Returns the complete task set of each saga that changed since the last call, in reservation id order.
     /// An empty set means that no task remains. After a snapshot load, returns all open sagas.
     ///
-    /// The set of changed sagas is local to each replica. Call this after each apply on every replica, or
-    /// that set grows by one id per saga.
+    /// Every replica must call this after it applies a batch, even a follower. Each replica keeps its own set
+    /// of changed sagas, which otherwise grows by one id per saga.
     pub fn take_changed_tasks(&mut self) -> Vec<SagaTasks> {
         let changed = self.pending_tasks.take_changed();
         changed.into_iter().map(|reservation| self.payment_tasks_of(reservation)).collect()

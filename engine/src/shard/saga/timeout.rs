@@ -1,6 +1,5 @@
 //! Handles payment timeouts. A payment that is not authorized by the deadline `pay_by` is cancelled. At the
-//! final deadline, `release_by`, the reserved units are released even if the payment is still in progress. In
-//! this file, `slot` is the reservation's index in storage.
+//! final deadline, `release_by`, the reserved units are released even if the payment is still in progress.
 
 use super::{InvalidTransition, TransitionResult};
 use crate::shard::context::ApplyContext;
@@ -10,9 +9,8 @@ use crate::types::UnixMillis;
 use crate::types::view::{PaymentError, ReservationStatus};
 
 impl ApplyContext<'_> {
-    /// Handles a reservation's timer, which the caller has disarmed. `hold_check` is the result of checking
-    /// the reservation's invariants. Returns `false` if no payment is in progress at the payment provider.
-    /// The caller then expires the reservation.
+    /// Handles a reservation's timer, which the caller has disarmed. Returns `false` if no payment is in
+    /// progress at the payment provider. In that case, the caller expires the reservation.
     pub(in crate::shard) fn on_payment_timer(
         &mut self,
         due_at: UnixMillis,
@@ -46,8 +44,8 @@ impl ApplyContext<'_> {
         true
     }
 
-    /// Handles a report that the payment was still unauthorized at the provider after `pay_by`. Cancellation
-    /// starts at once, without waiting for the timer, which can fire later to leave time for this last check.
+    /// Starts cancelling a payment that the provider still showed as unauthorized after `pay_by`. The
+    /// reservation's timer would also cancel it, but may fire later, to leave time to ask the provider.
     pub(super) fn on_timeout_reported(&mut self, slot: StorageSlot, attempt: u8) -> TransitionResult {
         let payment = self.payment_attempt(slot, attempt)?;
         let is_overdue = self.now() >= payment.pay_by(self.shard.reservations.at(slot).release_by());
@@ -60,7 +58,8 @@ impl ApplyContext<'_> {
 
     fn change_and_rearm(&mut self, slot: StorageSlot, attempt: u8, change: impl FnOnce(&mut PaymentAttempt)) {
         self.change_payment_attempt(slot, attempt, change);
-        // The timer was disarmed, and the change re-arms it only if the deadline moved.
+        // The reservation needs a timer again, but `change_payment_attempt` arms one only if the deadline
+        // moved. Disarm first, so that the timer is never armed twice.
         if let Some(deadline) = self.shard.reservation_deadline(slot) {
             self.shard.timers.disarm(deadline, slot);
             self.shard.timers.arm(deadline, slot);

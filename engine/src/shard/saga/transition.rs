@@ -10,8 +10,8 @@ use crate::types::view::{PaymentError, ReservationStatus};
 use crate::types::{DurationMillis, IntentId};
 
 impl ApplyContext<'_> {
-    /// Applies the provider call result in `report` to a payment attempt of the reservation stored at `slot`.
-    /// Emits a reservation event if clients can see a change.
+    /// Applies the result of a provider call to the payment attempt that `report` names. Emits a reservation
+    /// event if clients can see a change.
     pub(in crate::shard) fn apply_report(
         &mut self,
         slot: StorageSlot,
@@ -211,8 +211,8 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    /// If the reservation is `Paying` with this attempt, moves it back to `Held` with its original deadline.
-    /// If that deadline has passed, expires the reservation instead.
+    /// If the reservation is `Paying` with this attempt, moves it back to `Held` (reserved but unpaid) with
+    /// its original deadline. If that deadline has passed, expires the reservation instead.
     pub(super) fn revert_to_held_or_expire(&mut self, slot: StorageSlot, attempt: u8) {
         if !self.is_paying_with_attempt(slot, attempt) {
             return;

@@ -1,7 +1,8 @@
 //! Tests that a shard's payment audit detects mismatches between orders and payments.
 //!
-//! The tests refer to reservations and their orders by number. In `provider_payment_shard`, reservations 1
-//! and 2 await authorization, order 3 awaits capture, and order 4 has a pending refund.
+//! The tests refer to a reservation and its order by the same number. In the shard that
+//! `provider_payment_shard` returns, reservations 1 and 2 await authorization, order 3 awaits capture, and
+//! order 4 has a pending refund.
 
 use super::*;
 use crate::snapshot::{MismatchKind, PaymentAudit, PaymentMismatch};

@@ -113,8 +113,8 @@ impl Shard {
         Ok(slot)
     }
 
-    /// Adds an entry with the status `Waiting`. If the buyer has an earlier entry in `list`, that entry has
-    /// ended and is replaced.
+    /// Adds an entry with the status `Waiting`, and removes the buyer's earlier entry in `list`, if any.
+    /// Callers must ensure that the earlier entry has ended.
     pub(super) fn add_waiting_entry(
         &mut self,
         list: WaitingListId,
@@ -185,8 +185,8 @@ fn join(ctx: &mut ApplyContext<'_>, buyer: &BuyerId, request: &JoinRequest) -> H
         }
     };
     let joined_entry = ctx.shard.waiting_lists.entry(slot).clone();
-    // Advance the lists first, so that the response shows if the buyer was admitted or offered units at once.
-    // Advancing may delete this entry. It never adds entries, so `slot` cannot be reused.
+    // Process the lists first, so that the response shows whether the buyer was admitted or offered units at
+    // once. Processing may delete this entry, but it adds no entries, so `slot` cannot hold another one.
     ctx.run_due_waiting_list_steps();
     let view = ctx.shard.entry_view(ctx.shard.waiting_lists.get_entry(slot).unwrap_or(&joined_entry));
     Ok((CommandSuccess::Entry(Box::new(view)), IdempotencyTarget::Admin))

@@ -1,9 +1,10 @@
 //! Applies the steps of a draw, which is a verifiable lottery for the units of a product group.
 //!
-//! The leader does the expensive work on another thread. It hashes the entries and the stock into a
+//! The Raft leader does the expensive work on another thread. It hashes the entries and the stock into a
 //! commitment, verifies the signature from a public randomness beacon, and ranks the entries. It then submits
-//! the results as commands, which [`record_commitment`], [`record_beacon_signature`] and [`allocate_units`] apply. Each of these returns one
-//! product of the group, which the caller needs to build the response.
+//! the results as commands, which [`record_commitment`], [`record_beacon_signature`] and [`allocate_units`]
+//! apply. Each of these functions returns one product of the group, from which the caller builds the
+//! response.
 
 use std::collections::BTreeSet;
 
@@ -36,8 +37,9 @@ pub(super) fn plan_join(
     Ok(JoinPlan::New { list: Some(id), product, position: EntryPosition::EndOfTier(PriorityTier::Early) })
 }
 
-/// Refuses unless the draw accepts entries now. It checks the clock and not the phase, because the phase can
-/// lag: each batch of commands does only a limited amount of scheduled work.
+/// Refuses unless the draw accepts entries now. It checks the clock, because the draw's stored phase can be
+/// out of date. A phase change is scheduled work, and each batch of commands does only a limited amount of
+/// that work.
 pub(super) fn check_open(shard: &Shard, draw: &DrawRecord) -> Result<(), Refusal> {
     match draw.settings.opens_at {
         Some(opens_at) if shard.now < opens_at => Err(Refusal::SaleNotStarted { opens_at }),
@@ -158,8 +160,8 @@ pub(super) fn allocate_units(
 /// Reserves the entry's units if it wins, and otherwise adds the buyer to the product's waitlist.
 ///
 /// Anyone must be able to recompute the winners from the ranking and the stock at closing. This function
-/// therefore ignores whether the product is paused or outside its sale window. The buyer's limits were
-/// checked when they entered.
+/// therefore ignores whether the product is paused or outside its sale window. The buyer's purchase limits
+/// were already checked when the buyer entered the draw.
 fn decide_entry(ctx: &mut ApplyContext<'_>, id: WaitingListId, slot: StorageSlot) {
     let WaitingListEntry { buyer, product, quantity, .. } = ctx.shard.waiting_lists.entry(slot).clone();
     let Some(draw) = ctx.shard.waiting_lists.list(id).draw() else { return };

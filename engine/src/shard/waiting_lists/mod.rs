@@ -74,7 +74,8 @@ impl Shard {
         if is_open { Ok(()) } else { Err(conflict_refusal(WaitingListConflict::Lanes)) }
     }
 
-    /// Returns whether the buyer waits in a list, is admitted, or has an entry in an undecided draw.
+    /// Returns whether the buyer waits in a list, has been admitted by a queue, or has an entry in an
+    /// undecided draw.
     pub(super) fn has_open_entry(&self, buyer: &BuyerId) -> bool {
         let is_open = |id| {
             let list = self.waiting_lists.list(id);
@@ -285,7 +286,7 @@ impl Shard {
         self.waiting_lists.remove_entry(&self.secret.unwrap_or_default(), slot, &mut self.digest)
     }
 
-    /// Gives an entry its final status. The buyer can read it for a day.
+    /// Gives an entry its final status. The entry is kept for a day, so that the buyer can read that status.
     fn end_entry(&mut self, slot: StorageSlot, status: EntryStatus) {
         self.release_admission_slot(slot);
         let deadline = self.now.after(RECORD_RETENTION);
@@ -305,8 +306,8 @@ impl ApplyContext<'_> {
         self.run_due_waiting_list_steps();
         let is_exhausted = self.shard.waiting_lists.step_budget == 0;
         self.shard.waiting_lists.step_budget += reserved;
-        // `due_steps` returns waitlists first. Spend the reserved budget in reverse order, so that many busy
-        // waitlists cannot starve queues and draws.
+        // Spend the remaining quarter of the budget on the lists in reverse order. `due_steps` returns
+        // waitlists first, so many busy waitlists could otherwise starve queues and draws.
         if is_exhausted {
             self.take_due_steps(|lists, now| lists.due_steps(now).rev().take(lists.step_budget).collect());
         }
@@ -361,8 +362,7 @@ impl ApplyContext<'_> {
         has_stepped || self.shard.purge_oldest_entry(id)
     }
 
-    /// Updates the queue entry and the waitlist entry of the buyer whose hold on `reservation` has just
-    /// ended.
+    /// Updates the buyer's queue entry and waitlist entry after `reservation` has stopped holding its units.
     pub(super) fn end_entries_of_hold(&mut self, reservation: StorageSlot) {
         waitlist::on_hold_ended(self.shard, reservation);
         queue::on_hold_ended(self.shard, reservation);

@@ -31,9 +31,9 @@ pub(super) fn set_mode(
         SaleMode::Draw(settings) => validate_draw(settings)?,
     }
     let product = shard.any_product_of_group(group)?;
-    // `offer_duration` is the time that winners have to pay, and unpaid units pass to the next entrants. An
-    // operator who knows the result could shorten it to favor those entrants, so it cannot change while the
-    // draw is in progress.
+    // `offer_duration`, the time that winners have to pay, cannot change while the draw is in progress.
+    // Unpaid units pass to the next entrants, so an operator who knows the result could otherwise shorten the
+    // time to favor those entrants.
     if let (SaleMode::Draw(new), Some((_, DrawRecord { settings: old, .. }))) = (mode, shard.draw_of(product))
         && (new.closes_at, new.beacon) == (old.closes_at, old.beacon)
         && new.offer_duration != old.offer_duration
@@ -92,9 +92,9 @@ fn check_replaceable(
     let waiting_count = |id| u64::from(shard.waiting_lists.index(id).waiting.len());
     let mut discarded_entries = 0;
     if let Some((id, draw)) = shard.draw_of(product) {
-        // A public randomness beacon publishes the value that decides the draw at `due_at`. From then on, the
-        // operator can know the result, and could cancel and repeat the draw to get a different one.
-        // Cancelling is therefore refused for `DRAW_CANCEL_DELAY`, and while units are being allocated.
+        // An operator must not be able to cancel and repeat a draw after seeing its result. The result can be
+        // known from `due_at`, when a public randomness beacon publishes the deciding value. Cancelling is
+        // therefore refused for `DRAW_CANCEL_DELAY` after that time, and while units are being allocated.
         let due_at = draw.settings.beacon.due_at;
         let is_decided = (due_at..due_at.after(DRAW_CANCEL_DELAY)).contains(&shard.now);
         if waiting_count(id) > 0 && (is_decided || draw.progress.phase == DrawPhase::Allocating) {

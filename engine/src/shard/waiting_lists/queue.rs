@@ -16,9 +16,9 @@ use crate::types::waiting_lists::{
 };
 use crate::types::{BuyerId, GroupId, InvalidField, Refusal, UnixMillis};
 
-/// How far the admission schedule may lag behind the clock. This limit bounds a burst of admissions. Some lag
-/// is needed because command batches are milliseconds apart, so a high rate needs several admissions in each
-/// batch.
+/// How far a queue may catch up on admissions that its rate limit has already allowed. The shard admits
+/// buyers only when it applies a batch of commands, so a high rate needs several admissions in each batch.
+/// This limit bounds the resulting burst.
 const RATE_TOLERANCE_US: u64 = 100_000;
 
 impl Shard {
@@ -72,8 +72,9 @@ pub(super) fn admission_interval_us(settings: &QueueSettings) -> u64 {
     settings.admit_per_minute.map_or(0, |rate| 60_000_000_u64.div_ceil(rate.max(1).into()))
 }
 
-/// Validates a request to join. A buyer whose admission expired gets a new entry at the back. A buyer with
-/// the status `Done` stays done, so that a web page that joins on every load does not queue that buyer again.
+/// Validates a request to join. A buyer whose admission expired gets a new entry at the back. A buyer who has
+/// used an admission (status `Done`) is not queued again, because a web page may send this request on every
+/// load.
 pub(super) fn plan_join(shard: &Shard, group: &GroupId, buyer: &BuyerId) -> Result<JoinPlan, Refusal> {
     let product = shard.any_product_of_group(group)?;
     let (id, queue) = shard.require_queue(product)?;
@@ -164,9 +165,9 @@ enum QueueStep {
 fn next_step(shard: &Shard, list: &WaitingList, queue: &QueueRecord) -> Option<(UnixMillis, QueueStep)> {
     let index = shard.waiting_lists.index(list.id);
     let state = shard.queue_state(list, queue);
-    // `queue_state` changes as soon as the clock reaches the opening time, but the schedule must change only
-    // with `QueueStep::Open`. Otherwise a replica that recomputes the schedule after loading a snapshot could
-    // order the lists differently.
+    // Treat the queue as unopened until `QueueStep::Open` has run, even if the opening time has passed.
+    // Otherwise the result would depend on when it is computed. A replica that recomputes it after loading a
+    // snapshot could then process the waiting lists in a different order than the other replicas.
     let state = if queue.has_opened || state == QueueState::Ended { state } else { QueueState::Scheduled };
     let is_finished = matches!(state, QueueState::SoldOut | QueueState::Ended);
     let can_admit = state == QueueState::Admitting
@@ -246,8 +247,8 @@ fn admit(shard: &mut Shard, id: WaitingListId, slot: StorageSlot, deadline: Unix
 }
 
 /// Ends an admission whose time is up. A buyer who has an unpaid reservation has used the admission, and can
-/// still pay. If there is nothing to reserve, the buyer is not at fault and waits again at the same position.
-/// That case arises because a single returned unit can cause many buyers to be admitted.
+/// still pay. A buyer who found no units to reserve waits again at the same position. This happens when a
+/// single unit goes back on sale and the queue admits many buyers for it.
 fn end_admission(shard: &mut Shard, slot: StorageSlot) {
     let entry = shard.waiting_lists.entry(slot);
     let hash = hashing::hash_text(&shard.secret.unwrap_or_default(), &entry.buyer);

@@ -15,7 +15,8 @@ use crate::types::waiting_lists::{
 use crate::types::{BuyerId, GroupId, ProductId, Refusal};
 
 impl Shard {
-    /// Returns a product group's sale mode (open, queue or draw) and waiting lists. Cost: O(its waitlists).
+    /// Returns a product group's sale mode (open, queue or draw) and waiting lists. The cost is linear in the
+    /// number of the group's waitlists.
     ///
     /// # Errors
     /// Returns [`Refusal::NotFound`] if the group has no products.
@@ -23,7 +24,7 @@ impl Shard {
         self.waiting_lists_view(self.any_product_of_group(group)?).ok_or(Refusal::NotFound)
     }
 
-    /// Returns every group that has a queue, a draw or a waitlist, in no particular order.
+    /// Returns a view of each product group that has a queue, a draw or a waitlist, in no particular order.
     pub fn waiting_lists_views(&self) -> Vec<WaitingListsView> {
         let lists = self.waiting_lists.groups.values().filter_map(|lists| {
             lists.queue.or(lists.draw).or_else(|| lists.waitlists.values().next().copied())
@@ -88,8 +89,8 @@ impl Shard {
         self.find_entry(list, buyer).ok_or(Refusal::NotFound)
     }
 
-    /// Returns the sale mode and lists of the product's group. A group's name is the part of a product id
-    /// before the first dot, so this returns `None` if the id starts with a dot.
+    /// Returns the sale mode and waiting lists of the product's group. Returns `None` if the group's name,
+    /// which is the part of the product id before the first dot, is empty.
     pub(super) fn waiting_lists_view(&self, product: StorageSlot) -> Option<WaitingListsView> {
         Some(WaitingListsView {
             group: GroupId::new(self.products.at(product).id.group()).ok()?,
@@ -181,8 +182,8 @@ pub struct DrawSnapshot {
 }
 
 impl DrawSnapshot {
-    /// Collects and sorts the entries. Cost: O(entries of the shard), so do not call it on the shard's
-    /// thread.
+    /// Collects and sorts the draw's entries. This scans all waiting list entries of the shard, so do not
+    /// call it on the shard's thread.
     pub fn into_contents(self) -> DrawContents {
         let entries = self.entries.iter().filter(|entry| entry.list == self.view.id);
         let mut entries: Vec<DrawEntry> = entries

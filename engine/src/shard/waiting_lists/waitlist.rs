@@ -21,9 +21,9 @@ use crate::types::waiting_lists::{
 use crate::types::{BuyerId, ConflictState, DurationMillis, InvalidField, ProductId, Refusal, UnixMillis};
 
 impl Shard {
-    /// Returns the available units that no waitlist entry is about to get. Offers are made as soon as units
-    /// are free, so the result differs from the available stock only while more offers are due than one batch
-    /// of commands can make.
+    /// Returns the number of available units that no waiting buyer is about to be offered. This normally
+    /// equals the available stock, because free units are offered at once. It is lower only while offers are
+    /// backlogged, since one batch of commands makes a limited number of them.
     pub(in crate::shard) fn unclaimed_units(&self, product: StorageSlot) -> u64 {
         let available = self.products.at(product).stock.available;
         let waiting = self.waitlist_of(product).map(|id| &self.waiting_lists.index(id).waiting);
@@ -118,8 +118,9 @@ fn waitlist_position(shard: &Shard, product: StorageSlot, buyer: &BuyerId) -> Re
     let at_end = Ok(EntryPosition::EndOfTier(PriorityTier::Last));
     if let Some((id, queue)) = shard.queue_of(product) {
         let is_sold_out = shard.queue_state(shard.waiting_lists.list(id), queue) == QueueState::SoldOut;
-        // Once an offer holds units, the queue is no longer in the state `SoldOut`. A buyer who waits in the
-        // queue must still be able to join the waitlist if buyers from further back are already on it.
+        // A buyer who waits in the queue may join if the queue is sold out, or if a buyer from further back
+        // is already on the waitlist. The second case is needed because the queue stops counting as sold out
+        // once an offer holds units.
         let would_be_overtaken = |key| {
             let waitlist = shard.waitlist_of(product).map(|id| &shard.waiting_lists.index(id).waiting);
             !PriorityTier::Early.contains_key(key)
@@ -204,8 +205,8 @@ pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: WaitingListId) -> boo
     if ctx.shard.check_can_buy(product, &buyer, quantity).is_err() {
         ctx.shard.end_entry(slot, EntryStatus::LimitReached);
     } else if let Some(hold) = ctx.reserve_for_entry(slot, EntryStatus::Offered, None) {
-        // The offer counts as the buyer's turn, so end their queue entry. With that entry, they could decline
-        // the offer and rejoin the waitlist at the front forever.
+        // The offer counts as the buyer's turn, so end their queue entry. If they kept that entry, they could
+        // decline every offer and rejoin the waitlist at the front each time.
         queue::mark_entry_done(ctx.shard, product, &buyer, &[EntryStatus::Waiting, EntryStatus::Admitted]);
         on_hold_ended(ctx.shard, hold);
     }
@@ -214,7 +215,7 @@ pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: WaitingListId) -> boo
 
 impl ApplyContext<'_> {
     /// Reserves an entry's units, sets the entry to `status` and emits an event about the entry. Returns the
-    /// reservation, or `None` if the product's state turned out to be inconsistent and it was taken off sale.
+    /// reservation. Returns `None` if an inconsistency was found, which also takes the product off sale.
     pub(super) fn reserve_for_entry(
         &mut self,
         slot: StorageSlot,

@@ -24,7 +24,8 @@ pub struct OpenAlarm {
 pub struct OpenAlarms {
     /// Orders with an open dispute.
     pub disputed: Extension<CappedList<OpenAlarm>>,
-    /// Payments whose reserved units were released but whose intent is not confirmed as cancelled.
+    /// Payments whose reserved units were released, although the provider has not confirmed that the payment
+    /// intent is cancelled.
     pub unsettled: CappedList<OpenAlarm>,
     /// Payments that were captured although they should have been cancelled, and are not yet refunded.
     pub compensating: CappedList<OpenAlarm>,
@@ -74,8 +75,8 @@ impl OpenAlarms {
 
     pub(super) fn add_saga(&mut self, saga: &Saga, product: &ProductId) {
         for (attempt, payment) in saga.numbered_attempts() {
-            // `add_order` reports the other kinds of alarm, because an order is kept longer than its payment
-            // saga.
+            // Disputes and failed refunds are left to `add_order`. They can outlast the payment saga, and the
+            // order is kept longer than the saga.
             let AlarmCounts { unsettled, compensating, capture_failed, .. } = payment.alarms();
             let kinds = [
                 (unsettled, &mut self.unsettled),

@@ -4,8 +4,8 @@ use bincode::{Decode, Encode};
 
 pub const CAPPED_LIST_MAX: usize = 100;
 
-/// Counts all added items, but keeps only the smallest [`CAPPED_LIST_MAX`]. The result does not depend on the
-/// insertion order.
+/// Counts all added items, but keeps only the smallest ones, up to [`CAPPED_LIST_MAX`] of them. The result
+/// does not depend on the insertion order.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CappedList<T> {
     /// The total number of items added.

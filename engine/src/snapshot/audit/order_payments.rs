@@ -176,9 +176,9 @@ fn refund_mismatches(order: &Order, recounted: RefundSums) -> impl Iterator<Item
 /// Returns whether an order's refunds exceed the amount paid.
 ///
 /// The check is looser if someone changed the payment directly at the payment provider. Pending refunds are
-/// then ignored, because they can exceed the refundable amount until the provider refuses them. The check
-/// also passes while the order waits for its payment to be read from the provider again, because the recorded
-/// amounts may be out of date.
+/// then ignored, because they can exceed the refundable amount until the provider refuses them. If such an
+/// order is waiting for its payment to be read from the provider again, its amounts may be out of date, so
+/// this returns `false`.
 fn is_over_refunded(order: &Order, pending: u64) -> bool {
     match order.changes_at_provider() {
         None => order.refunded_amount.saturating_add(pending) > order.paid_amount(),

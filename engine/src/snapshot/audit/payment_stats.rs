@@ -84,8 +84,8 @@ impl PaymentStats {
 }
 
 impl StateSnapshot {
-    /// Returns one `PaymentStats` per product. Product slots have no gaps, so a product's slot is also its
-    /// index in the result.
+    /// Returns one `PaymentStats` per product. A record refers to its product by a storage index. Those
+    /// indexes have no gaps, so they also index the result.
     pub(super) fn recount_payments(&self) -> Vec<PaymentStats> {
         let mut by_product = self.products.iter().map(|_| PaymentStats::default()).collect::<Vec<_>>();
         for (reservation, saga) in self.reservations_with_saga() {

@@ -38,8 +38,8 @@ impl ProductAudit {
 }
 
 impl StateSnapshot {
-    /// Recounts `product`, or all products in id order if it is `None`. Takes time linear in the number of
-    /// reservations and orders, plus O(log n) for each of the n that were paid through the payment provider.
+    /// Recounts `product`, or all products in id order if it is `None`. The time is linear in the number of
+    /// reservations and orders, plus O(n log n), where n is the number paid through the payment provider.
     pub fn audit_stock(&self, product: Option<&ProductId>) -> Vec<ProductAudit> {
         let audits = self.products.iter().map(|product| ProductAudit {
             product: product.id.clone(),

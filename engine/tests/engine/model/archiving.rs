@@ -15,8 +15,8 @@ use super::steps::nth_newest;
 use crate::archive_files::FakeArchiveFiles;
 use crate::fixtures::snapshot_contains;
 
-/// An archiving or erasure action. A `u8` selects the order, file or buyer to act on. A `u64` makes the
-/// command stale by that many generations; the archive's generation increases with each change.
+/// An archiving or erasure action. A `u8` selects the order, file or buyer to act on. Each command carries
+/// the archive's generation (its count of changes). A `u64` is subtracted from it to make the command stale.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ArchivingAction {
     /// Groups the orders that can be archived now into files, and archives one of those files.
@@ -164,8 +164,8 @@ fn compare_archivable_orders(model: &ModelShard, shard: &Shard) -> CheckResult {
     })
 }
 
-/// Compares each buyer's orders. Also searches the snapshot, which lists every stored buyer, to detect a
-/// buyer who is still stored although no record refers to them.
+/// Compares each buyer's orders with the model. Also checks that the snapshot does not contain the id of a
+/// buyer whom no record refers to.
 fn compare_buyers(model: &ModelShard, shard: &Shard) -> CheckResult {
     (0..fixtures::BUYER_COUNT).map(fixtures::buyer_id).chain([BuyerId::erased()]).try_for_each(|buyer| {
         let mut expected: Vec<_> =

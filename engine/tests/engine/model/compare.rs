@@ -179,8 +179,8 @@ fn compare_provider_state(model: &ModelShard, shard: &Shard) -> CheckResult {
     })
 }
 
-/// Removes from an outcome the details that the model does not predict. These are the stock version, and
-/// which live reservations a `LimitReached` refusal lists in which order.
+/// Removes from an outcome the details that the model does not predict: the stock version, and the selection
+/// and order of the reservations that a `LimitReached` refusal lists.
 pub(crate) fn normalize_outcome(actual: &Outcome, expected: &Outcome) -> Outcome {
     match actual {
         Outcome::Done(actual) => Outcome::Done(normalize_success(actual)),

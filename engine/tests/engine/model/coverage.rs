@@ -15,8 +15,8 @@ pub(crate) struct Coverage {
     /// The number of random commands, excluding the commands that set up each test case.
     pub(crate) command_count: u64,
     pub(crate) counts: BTreeMap<String, u64>,
-    /// If the current command reports a payment provider's result, a label made of the payment's stage and
-    /// that result.
+    /// Set if the current command reports a result from the payment provider. The label names the payment's
+    /// stage and that result.
     transition_label: Option<String>,
 }
 

@@ -6,20 +6,20 @@ use crate::fixtures::parse_valid;
 
 pub(crate) const SHARD: ShardId = ShardId(0);
 
-/// The three `shoe` products at the start form one product group, and `slot` is free. `shoe.44` and `card`
-/// are paid through the payment provider. `shoe.45` exists only if a random test step creates it.
+/// The first three products form the product group `shoe`. `slot` costs nothing. `shoe.44` and `card` are
+/// paid through the payment provider. `shoe.45` exists only if a random test step creates it.
 const PRODUCT_IDS: [&str; 6] = ["shoe.42", "shoe.43", "shoe.44", "slot", "card", "shoe.45"];
 /// Only tests with queues, waitlists or lottery draws use the last two buyers.
 const BUYER_IDS: [&str; BUYER_COUNT as usize] = ["alice", "bob", "carol", "dora", "erin", "frank"];
 pub(crate) const BUYER_COUNT: u8 = 6;
 
-/// The first number from which random test steps build ids. Test setup uses lower numbers.
+/// Random test steps build ids from this number upwards. Test setup builds its ids from lower numbers.
 pub(crate) const FIRST_STEP_ID: u64 = 100;
 
 /// The numbers of the products that exist before the first random test step.
 pub(crate) const INITIAL_PRODUCTS: [u8; 5] = [0, 1, 2, 3, 4];
-/// The numbers of the extra products for `Setup::LargeGroup`. They test the separate representation that the
-/// engine uses once a buyer has counts for more than eight products.
+/// The numbers of the extra products for `Setup::LargeGroup`. The engine counts each buyer's units per
+/// product, and changes how it stores these counts above eight products. The extra products test that case.
 pub(crate) const LARGE_GROUP_PRODUCTS: std::ops::Range<u8> = 6..18;
 
 pub(crate) fn product_id(number: u8) -> ProductId {
@@ -43,8 +43,8 @@ pub(crate) fn metadata(key_count: u8) -> Metadata {
 }
 
 /// Returns the product details with this number. Numbers 3 and higher enable the waitlist. `offer_duration`
-/// is the time that a waitlisted buyer gets to pay. With number 5 it is too long for most products, and with
-/// number 6 it is too short.
+/// is the time that a waitlisted buyer gets to pay. Two numbers test its validation: number 5 makes it too
+/// long for most products, and number 6 makes it too short.
 pub(crate) fn product_details(number: u8) -> ProductDetails {
     ProductDetails {
         sku: (number > 0).then(|| parse_valid(&format!("SKU {number}"))),

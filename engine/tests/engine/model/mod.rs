@@ -12,7 +12,7 @@
 //! contains a buyer's id only while the model still needs that id.
 //!
 //! A third test adds queues, waitlists and lottery draws over scarce stock. It also compares every buyer's
-//! entries in those lists, the events about the entries, and the list work that waits for the leader.
+//! entries in those lists, the events about the entries, and the lists' pending tasks for the leader.
 //!
 //! Runs are deterministic. `MODEL_SEED=7` runs one seed, `MODEL_CASES=10000` sets the number of seeds, and
 //! both together run that many from the given seed. A failure prints its seed and a trace of the shrunk

@@ -18,12 +18,14 @@ use crate::fixtures::{START_TIME, parse_valid, reservation_id};
 /// The generated result of a sync. It may describe a state that no real payment could reach.
 #[derive(Clone, Debug)]
 pub(crate) struct SyncSpec {
-    /// How many of the order's latest sync requests count as arriving after this sync started.
+    /// The number of the order's sync requests that arrived after this sync started, so that it does not
+    /// satisfy them.
     uncovered_request_count: u64,
     /// The captured amount to report. `None` reports the amount that the order records.
     captured_amount: Option<u64>,
-    /// One item per refund that the engine requested, newest first. `None` omits the refund. The flag says
-    /// whether the provider reports it under a second refund id, with the amount first requested.
+    /// One item per refund that the engine requested, newest first. `None` omits the refund. A refund can be
+    /// sent to the provider twice, and gets a new provider id each time. If the flag is set, the sync reports
+    /// the second id, with the amount that was first requested.
     own_refunds: Vec<Option<(RefundStatus, bool)>>,
     /// One status per amount in [`PROVIDER_MADE_REFUND_AMOUNTS`]. `None` omits the refund of that amount.
     provider_made_refunds: Vec<Option<RefundStatus>>,
@@ -114,8 +116,9 @@ fn observed_refunds(order: OrderId, spec: &SyncSpec, model: &ModelShard) -> Vec<
         model.refunds.iter().rev().filter(|(_, refund)| refund.order == order && !refund.is_made_at_provider);
     let own = recorded.zip(&spec.own_refunds).filter_map(|((&id, refund), choice)| {
         let (status, is_second) = (*choice)?;
-        // The two amounts differ only if the engine reduced the refund because less remained to refund. The
-        // generated flag is usually false, so invert it for such a refund to test that case often.
+        // Report the second id more often for a refund that the engine has reduced (because less remained to
+        // refund). Only then does the amount first requested differ from the recorded amount. The generated
+        // flag is usually false, so invert it for such a refund.
         let is_second =
             is_second != refund.requested_remainder.is_some_and(|original| original != refund.amount);
         let amount = refund.requested_remainder.filter(|_| is_second).unwrap_or(refund.amount);

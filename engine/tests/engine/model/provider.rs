@@ -45,8 +45,9 @@ pub(crate) fn build_task_report(
     let is_created = payment.is_some_and(|payment| payment.stage == PaymentStage::Created);
     let is_order_id_taken = payment.is_some_and(|payment| model.orders.contains_key(&payment.order));
     let result = match choice {
-        // The first two arms force rare cases: a payment is captured although its order id is already taken,
-        // or the provider reports that a payment is still processing.
+        // The first two arms force rare cases. Each payment attempt carries the id of the order that it would
+        // create, and the first arm captures a payment although an order with that id already exists. The
+        // second arm reports that a payment is still processing.
         ResultChoice::Advancing(0)
             if is_created && is_order_id_taken && id_number(reservation.random_bits()) % 2 == 1 =>
         {
@@ -120,8 +121,8 @@ fn candidate_results(reservation: ReservationId, attempt: u8) -> Vec<ProviderRes
     ]
 }
 
-/// Builds the result of a provider call for a refund. If `is_matching` is false, the payment attempt number
-/// is deliberately one too high.
+/// Builds a report of a provider call for a refund. If `is_matching` is false, the payment attempt number is
+/// deliberately one too high.
 pub(crate) fn build_refund_report(
     pick: TargetChoice,
     choice: u8,
@@ -129,8 +130,9 @@ pub(crate) fn build_refund_report(
     model: &ModelShard,
 ) -> Command {
     let (refund, reservation, attempt) = pick_refund(pick, model);
-    // If the refund's amount can still be reduced, often force `RefundReduced` (index 6). Otherwise another
-    // result would usually finish the refund first.
+    // A refund of an order's whole remainder shrinks if the provider reports that less money remains. That
+    // can happen only before the provider creates the refund, and a random result would usually get there
+    // first. So force `RefundReduced` (index 6) half of the time.
     let is_reducible = model.refunds.get(&refund).is_some_and(|refund| {
         refund.requested_remainder == Some(refund.amount) && refund.provider_id.is_none()
     });

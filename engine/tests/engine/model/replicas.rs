@@ -129,7 +129,8 @@ pub(crate) fn check_eq<T: PartialEq + std::fmt::Debug>(
 
 fn apply_and_drain_changes(shard: &mut Shard, batch: Batch) -> ApplyOutput {
     let applied = apply_batch(shard, &batch);
-    // Drain the shard's lists of changed products and tasks. They are not replicated, and not checked here.
+    // Discard the shard's lists of changed products and payment tasks, which this test does not check. They
+    // are not replicated.
     let _ = (shard.take_changed_products(), shard.take_changed_tasks());
     applied
 }

@@ -225,7 +225,7 @@ const EDGE_CASES: &[&str] = &[
     "timeout: Paying, no attempt, final",
 ];
 
-/// The situations required of the test that archives orders and erases buyers.
+/// The situations that the test of order archiving and buyer data erasure must reach.
 const ARCHIVE_SITUATIONS: &[(&str, &str)] = &[
     ("ArchiveOrders", "done Internal, refused TooLate, refused KeyReused, refused Conflict ArchiveChanged"),
     ("RestoreOrder", "done Internal, refused TooLate, refused KeyReused, refused Conflict ArchiveChanged"),
@@ -245,7 +245,7 @@ const ARCHIVE_SITUATIONS: &[(&str, &str)] = &[
     ("group limit counts", "an archived order"),
 ];
 
-/// The situations required of the test with queues, waitlists and lottery draws.
+/// The situations that the test of queues, waitlists and lottery draws must reach.
 const WAITING_LIST_SITUATIONS: &[(&str, &str)] = &[
     ("SetMode Open", "done WaitingLists, refused BuyersWaiting"),
     ("SetMode Queue", "done WaitingLists, refused BuyersWaiting, refused Invalid MaxActive"),

@@ -72,7 +72,8 @@ fn metadata_patch() -> impl Strategy<Value = MetadataPatch> {
         let entries = keys.map(|key| (format!("key-{key}"), value.to_owned()));
         MetadataPatch::Merge(Metadata::new(entries.collect()).expect("valid metadata"))
     };
-    // The last patch exceeds the limit of 50 keys unless it overwrites all existing keys.
+    // A reservation's metadata may have at most 50 keys. The last patch sets 50 keys, so it exceeds the limit
+    // if the reservation already has any other key.
     select(vec![
         MetadataPatch::Clear,
         merge(0..1, ""),

@@ -169,10 +169,10 @@ impl<'a> LockstepRunner<'a> {
 
     /// Advances the model's time to `now`.
     ///
-    /// As time passes, the engine can create reservations for buyers on a waitlist. The model must copy their
-    /// ids from the engine's events. So once a queue, waitlist or lottery draw exists, this method also
-    /// applies an empty batch to `Replicas::unbatched` to get those events. The other replica gets the new
-    /// time with the next command.
+    /// As time passes, the engine can create reservations for buyers on a waitlist. The model must copy the
+    /// reservation ids from the engine's events. So once a queue, waitlist or lottery draw exists, this
+    /// method applies an empty batch to the `unbatched` replica to get those events. The `batched` replica
+    /// gets the new time with the next command.
     fn advance_time(&mut self, now: UnixMillis) -> CheckResult {
         if self.model.waiting_lists.created_count == 0 || now <= self.model.now {
             self.model.advance_time(now);
@@ -352,8 +352,8 @@ fn setup_request(command: Command, state_machine_version: u16) -> Request {
     Request { now: START_TIME, state_machine_version, command, key: None, not_after: UnixMillis::NEVER }
 }
 
-/// Removes every step that the failure does not need. Proptest can leave such steps behind, because it tries
-/// to remove steps before it simplifies the remaining ones.
+/// Removes every step that the failure does not need. Proptest removes steps first and then simplifies the
+/// rest, so it misses the steps that the simplification makes unnecessary.
 pub(crate) fn shrink(mut case: TestCase) -> TestCase {
     let mut size = case.steps.len() / 2;
     while size > 0 {

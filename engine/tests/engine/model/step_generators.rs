@@ -20,8 +20,8 @@ pub(crate) fn steps(average_len: usize, pace: TimePace) -> impl Strategy<Value =
 }
 
 /// Generates a sale with many orders and refunds, followed by weeks of simulated time. In those weeks,
-/// products and orders are archived, orders are restored, and buyers are erased. [`steps`] jumps ahead by
-/// days far less often, because few payments stay in progress across such a jump.
+/// products and orders are archived, orders are restored from the archive, and buyers' personal data is
+/// erased. Jumps of whole days end most payments in progress, so [`steps`] makes them far less often.
 pub(crate) fn archiving_steps() -> impl Strategy<Value = Vec<TestStep>> {
     let purchase =
         || reserve_spec().prop_map(|spec| Action::Reserve(ReserveSpec { order_immediately: true, ..spec }));
@@ -156,8 +156,8 @@ fn state_machine_v2_action() -> impl Strategy<Value = Action> {
     ]
 }
 
-/// Picks a code for the payment parameters. 0 and 1 are plain cards, 2 sets every optional field and expects
-/// the right total, and 3 expects a wrong total.
+/// Picks a number that selects the payment parameters. 0 and 1 select plain cards. 2 sets every optional
+/// field, including the correct expected total. 3 sets a wrong expected total.
 fn card_choice() -> impl Strategy<Value = u8> {
     prop_oneof![16 => 0..2_u8, 2 => Just(2), 1 => Just(3)]
 }
@@ -244,8 +244,8 @@ pub(crate) fn reserve_spec() -> impl Strategy<Value = ReserveSpec> {
         )
 }
 
-/// Picks a product number. Most picks are paid through the payment provider, and a few name an unknown
-/// product.
+/// Picks a product number. Most numbers select a product that is paid through the payment provider, and a few
+/// select an unknown product.
 fn product_number() -> impl Strategy<Value = u8> {
     select(vec![0, 0, 1, 1, 1, 2, 2, 2, 3, 4, 4, 4, 4, 5])
 }

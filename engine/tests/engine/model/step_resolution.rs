@@ -388,8 +388,8 @@ pub(crate) fn initial_terms(product: &str) -> SaleTerms {
 }
 
 /// Returns the idempotency scope (caller, route and key) with which `command` is sent. Returns `None` for
-/// queue, waitlist and lottery commands, which never have a key. Also returns `None` if `key` is
-/// `KeyChoice::Own` and `route` has no route for the command.
+/// queue, waitlist and lottery commands, which never have a key. Also returns `None` if the key must be
+/// scoped to the command's own API route (`KeyChoice::Own`), but no route is known for it.
 pub(crate) fn idempotency_scope(command: &Command, key: KeyChoice) -> Option<IdempotencyScope> {
     let (principal, route, key) = match key {
         _ if matches!(command, Command::WaitingList(_)) => return None,
@@ -439,8 +439,9 @@ fn route(command: &Command) -> Option<String> {
         }
         Command::ReturnUnits(units) => format!("POST /v1/orders/{}/returns", units.order),
         Command::SyncOrder(order) => format!("POST /v1/orders/{order}/sync"),
-        // The other commands need no route. They are internal, or concern stock split across shards (which
-        // the model omits), or are product edits that this test sends only with `KeyChoice::Shared`.
+        // The other commands need no route. Some are internal. Some concern stock that is split across
+        // shards, which the model omits. The rest are product edits that this test sends only with
+        // `KeyChoice::Shared`.
         _ => return None,
     };
     Some(route)

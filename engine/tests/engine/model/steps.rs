@@ -1,6 +1,6 @@
 //! The steps of a random test sequence, which runs on two replicas of a shard and on a reference model. A
-//! step selects its targets by position instead of by id, so a sequence stays meaningful when shrinking
-//! removes parts of it.
+//! step selects a reservation, order or refund by position instead of by id, so a sequence stays meaningful
+//! when shrinking removes parts of it.
 
 use engine::command::{StatusChange, StockChange};
 use engine::{OrderId, ReservationId};
@@ -18,9 +18,9 @@ pub(crate) struct TestStep {
     pub(crate) time_change: TimeChange,
     pub(crate) action: Action,
     pub(crate) key: Option<KeyChoice>,
-    /// The command's deadline in milliseconds, relative to the batch time.
+    /// The command's deadline, in milliseconds after the current time.
     pub(crate) deadline_ms: Option<i64>,
-    /// The batch's state machine version, if it differs from the active version.
+    /// The state machine version to send the command with. `None` means the active version.
     pub(crate) state_machine_version: Option<u16>,
     /// Whether the second replica, which applies several steps per batch, ends its batch after this step.
     pub(crate) ends_batch: bool,
@@ -34,7 +34,7 @@ pub(crate) enum TimeChange {
     Millis(u64),
     /// Advances to the n-th deadline of this kind, plus an offset in milliseconds.
     Until(DeadlineKind, u8, i64),
-    /// Gives the batch a timestamp this many milliseconds in the past.
+    /// Gives the command a timestamp this many milliseconds in the past.
     BackdateMillis(u64),
 }
 
@@ -50,7 +50,7 @@ pub(crate) enum DeadlineKind {
     KeyExpiry,
     /// A paid, expired or cancelled reservation is deleted.
     Purge,
-    /// A queue or draw (lottery) changes, or the public random value that decides a draw is due.
+    /// A queue or lottery draw changes on a timer, or the public random value that decides a draw is due.
     WaitingList,
 }
 
@@ -61,7 +61,7 @@ pub(crate) enum KeyChoice {
     Shared(u8),
 }
 
-/// A choice among the existing objects, indexed from the newest.
+/// A choice among the existing reservations, orders or refunds, indexed from the newest.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum TargetChoice {
     /// Prefers the reservations or orders that the action applies to. For refunds it is the same as `Any`.
@@ -85,6 +85,7 @@ pub(crate) enum Caller {
     Other,
 }
 
+/// A command to send. In an action on a product or product group, the first `u8` is a product's number.
 #[derive(Clone, Debug)]
 pub(crate) enum Action {
     InitShard,
@@ -96,15 +97,16 @@ pub(crate) enum Action {
     Resume(u8),
     Archive(u8),
     Adjust(u8, i64),
-    /// Like `PutProduct`, plus the number of a fixture with product details (0 is none) and a pause flag.
+    /// Like `PutProduct`, but also sets the product's details to a numbered fixture (0 means no details). The
+    /// last field, if set, pauses or resumes the product.
     SaveProduct(u8, TermsChange, Option<bool>, u8, Option<bool>),
     /// Pauses, resumes or archives a product. The command requires the current revision if the flag is true,
     /// and a wrong revision otherwise.
     ChangeStatus(u8, StatusChange, bool),
     /// Changes a product group: the pause flag, and the opening and closing times in milliseconds from now.
     ChangeGroup(u8, Option<bool>, Option<i64>, Option<Option<i64>>),
-    /// Changes a product's stock. The flags, if set, say whether the sold-count and revision preconditions
-    /// match.
+    /// Changes a product's stock. The first flag, if set, says whether the command expects the correct number
+    /// of sold units. The second flag does the same for the product's revision.
     ChangeStock(u8, StockChange, Option<bool>, Option<bool>),
     Reserve(ReserveSpec),
     /// Like `Reserve`, but prefers a buyer whom the queue has admitted.
@@ -115,8 +117,9 @@ pub(crate) enum Action {
     Confirm(TargetChoice, Caller, IdChoice, u8, PaidAmount),
     Pay(TargetChoice, Caller, IdChoice, u8),
     Refund(TargetChoice, IdChoice, RefundAmount, bool),
-    /// Reports a provider result for a payment attempt, by default the last attempt. An index wraps around,
-    /// except that 7 selects a nonexistent attempt. The `u64` is the last provider event seen.
+    /// Reports the payment provider's result for a payment attempt. The `Option<u8>` selects the attempt:
+    /// `None` is the last one, 7 is a nonexistent one, and other indexes wrap around. The `u64` is the number
+    /// of the last webhook event that the reporter has seen.
     Report(TargetChoice, Option<u8>, u64, ResultChoice),
     /// Reports a provider result for a refund. The flag says whether the report names the right payment
     /// attempt.
@@ -133,10 +136,10 @@ pub(crate) enum Action {
     SyncOrder(TargetChoice),
     PaymentChanged(TargetChoice, u8),
     ReportSync(TargetChoice, SyncSpec),
-    /// Sets the position in a provider account's event list to this many milliseconds before now.
+    /// Records that a payment provider account's events were read up to this many milliseconds before now.
     AdvanceCursor(&'static str, u64),
-    /// Writes this byte to the shard's compare-and-set register. The `u64` is added to the current version to
-    /// give the version of the write.
+    /// Writes this byte to a versioned compare-and-set value that the shard stores. The write's version is
+    /// the current version plus the `u64`.
     SetCasRegister(u8, u64),
     /// An action on the order archive, or the erasure of a buyer.
     Archiving(ArchivingAction),
@@ -156,7 +159,6 @@ pub(crate) struct ReserveSpec {
     pub(crate) order_immediately: bool,
     pub(crate) card: Option<u8>,
     pub(crate) has_reference: bool,
-    /// The number of metadata entries.
     pub(crate) metadata_key_count: u8,
 }
 

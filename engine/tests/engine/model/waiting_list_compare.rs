@@ -22,7 +22,7 @@ pub(crate) fn compare_events(expected: Vec<WaitingListEvent>, events: &[Event]) 
     });
     let normalize = |mut events: Vec<WaitingListEvent>| {
         events.sort_by_cached_key(|event| format!("{:?}", event.list));
-        // Published events do not include the state of the queue.
+        // The engine's events omit the state of the queue, so do not compare that field.
         events.iter_mut().for_each(|event| event.entry.queue = None);
         events
     };
@@ -65,12 +65,11 @@ fn compare_entries(group: &GroupId, model: &ModelShard, shard: &Shard) -> CheckR
 }
 
 /// A leader can answer some queue, waitlist and lottery commands without appending them to the log. This
-/// holds such an answer, and the shard's state hash before the command.
+/// struct holds such an answer, and the shard's state hash before the command.
 pub(crate) struct AnswerWithoutLogEntry(Result<ShardResponse, Refusal>, u64);
 
 impl AnswerWithoutLogEntry {
-    /// Returns `None` unless the request is such a command. Also returns `None` if applying the request would
-    /// advance the shard's clock.
+    /// Returns `None` if the request needs a log entry, or if applying it would advance the shard's clock.
     pub(crate) fn for_request(request: &Request, shard: &Shard) -> Option<AnswerWithoutLogEntry> {
         let Command::WaitingList(command) = &request.command else { return None };
         let answer = shard.answer_without_log_entry(command).filter(|_| request.now <= shard.now())?;

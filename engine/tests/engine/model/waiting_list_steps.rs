@@ -27,8 +27,8 @@ use crate::fixtures::parse_valid;
 
 const DAY_MS: u64 = 86_400_000;
 
-/// An action on the test product with this number, or on its product group. Times are in milliseconds from
-/// now.
+/// An action on a test product or on its product group. The `u8` is the product's number. Times in an action
+/// are in milliseconds from now.
 #[derive(Clone, Debug)]
 pub(crate) struct WaitingListAction(u8, ActionKind);
 
@@ -49,12 +49,12 @@ enum ActionKind {
     /// The fields are the buyer's number and the list (0: queue, 1: waitlist, 2: draw). The buyer need not be
     /// in that list.
     Leave(u8, u8),
-    /// Sends the next command that the shard's leader owes a list, such as a shuffle. The fields are a random
-    /// seed and the maximum number of draw entries to decide.
+    /// Sends the command for one of the leader's pending tasks, such as shuffling a queue. The fields are a
+    /// random seed and the maximum number of draw entries to decide.
     RunLeaderTask(u8, usize),
     /// Sends a command that only the leader sends, but at an arbitrary time, as a deposed leader might. The
-    /// fields are the command's number in [`leader_command`], whether it targets the wrong list, and the
-    /// `start` and `entries` of an `AllocateDraw`.
+    /// first field selects the command in [`leader_command`]. The flag makes it target the wrong list. The
+    /// last two fields are the `start` and `entries` of an `AllocateDraw`.
     StaleLeaderCommand(u8, bool, u32, Vec<u32>),
 }
 
@@ -62,8 +62,8 @@ enum ActionKind {
 enum ModeSpec {
     Open,
     Queue(QueueSettings, Option<i64>),
-    /// If `closes_in_ms` is `None`, the group's current draw supplies the closing time and the round of the
-    /// public randomness beacon.
+    /// If `closes_in_ms` is `None`, the new draw keeps the closing time and the randomness beacon round of
+    /// the group's current draw.
     Draw {
         opens_in_ms: Option<i64>,
         closes_in_ms: Option<i64>,
@@ -221,8 +221,8 @@ pub(crate) fn assign_admitted_buyer(spec: &ReserveSpec, model: &ModelShard) -> R
 /// Generates the steps of a sale in one sale mode. Some sequences continue for weeks of simulated time, in
 /// which orders are archived and buyers are erased.
 pub(crate) fn waiting_list_steps() -> impl Strategy<Value = Vec<TestStep>> {
-    // The product numbers: 0 to 2 form one product group, 3 is free, and 4 is paid through the payment
-    // provider.
+    // Products 0 to 2 form one product group. Product 3 needs no payment, and product 4 is paid through the
+    // payment provider.
     let products = select(vec![&[0_u8, 0, 1, 2][..], &[0, 1], &[3], &[3], &[4]]);
     let mode = select(vec![
         SaleModeKind::Open,

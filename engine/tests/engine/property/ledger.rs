@@ -13,8 +13,8 @@ pub(crate) struct ProviderLedger {
     pub(crate) captured_amount: Option<u64>,
     pub(crate) refunds: Vec<ObservedRefund>,
     pub(crate) disputes: Vec<Dispute>,
-    /// One event for each change to a refund or dispute. An event holds the engine's id of the refund, or
-    /// `None` for a dispute or a refund that the engine did not request.
+    /// The provider's events, one for each change to a refund or dispute. An event holds the engine's id of
+    /// the refund. It holds `None` for a dispute, and for a refund that the engine did not request.
     pub(crate) events: Vec<Option<RefundId>>,
 }
 

@@ -1,5 +1,5 @@
-//! Test oracle for the reservation and order lists. It queries every id seen in an event individually, and
-//! compares the results with the lists.
+//! Test oracle for the queries that list reservations and orders. It collects every id that appears in an
+//! event, looks up each id individually, and compares the results with the lists.
 
 use std::collections::BTreeSet;
 

@@ -89,7 +89,7 @@ proptest! {
         }
     }
 
-    /// For a day, a retry with the same key returns the first response, regardless of later changes.
+    /// For a day, a retry with the same idempotency key returns the first response, despite later changes.
     #[test]
     fn retry_returns_first_response(batches in batches_strategy(80)) {
         let mut replica = Replica::new();

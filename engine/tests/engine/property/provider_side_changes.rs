@@ -34,8 +34,9 @@ pub(crate) enum Step {
     ReturnUnit,
     SyncOrder,
     DeliverEvent(Index),
-    /// Runs a pending task (a call to the provider). If `is_stale`, runs any past task instead, as an earlier
-    /// leader would. A new refund gets `status`. If `is_reported`, the shard gets the results at once.
+    /// Runs a pending task (a call to the provider). If `is_stale` is set, picks among all past tasks
+    /// instead, as a deposed leader would. If the task creates a refund, that refund gets `status`. If
+    /// `is_reported` is set, the shard gets the results at once.
     Execute {
         task: Index,
         is_stale: bool,
@@ -82,7 +83,7 @@ pub(crate) struct OrderSimulation {
 }
 
 impl OrderSimulation {
-    /// Creates a reservation whose intent is about to be confirmed.
+    /// Starts with one reservation, whose payment intent exists but is not confirmed yet.
     pub(crate) fn new() -> OrderSimulation {
         let mut simulation = OrderSimulation {
             replica: Replica::new(),
@@ -167,8 +168,9 @@ impl OrderSimulation {
         Ok(())
     }
 
-    /// Delivers every report once more, completes the pending refunds, and runs the tasks until no task is
-    /// left. Also delivers lost provider events, which a real node would find by polling the provider.
+    /// Delivers every task result to the shard again, completes the pending refunds, and runs the tasks until
+    /// none is left. Also delivers lost provider events, which a real node would find by polling the
+    /// provider.
     pub(crate) fn deliver_everything(&mut self) -> Result<(), TestCaseError> {
         (0..self.reports.len()).rev().for_each(|index| self.deliver_reports(index));
         for _ in 0..20 {

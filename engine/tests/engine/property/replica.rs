@@ -41,8 +41,8 @@ impl Replica {
 
     pub(crate) fn apply_one_by_one(&mut self, batch: &TestBatch) -> ApplyOutput {
         let mut applied = self.apply_requests(batch.now, &[]);
-        // Read the state machine version once: a command that activates a new version affects only
-        // later batches.
+        // Give every single-command batch the original batch's state machine version. A command may activate
+        // a newer version, but that must not affect the rest of the original batch.
         let state_machine_version = self.shard.state_machine_version();
         for request in &batch.requests {
             let single_batch =
@@ -59,8 +59,8 @@ impl Replica {
     }
 
     /// Runs the check that a leader makes before it proposes a reservation request. Returns `None` if the
-    /// command is of another kind, has a known idempotency key, is past its deadline or needs a newer state
-    /// machine version.
+    /// command is not a reservation request, repeats a stored idempotency key, is past its deadline or needs
+    /// a newer state machine version.
     pub(crate) fn precheck_reservation(&self, request: &TestRequest) -> Option<Result<(), Refusal>> {
         let attempt = request.command.reservation_attempt()?;
         let key = to_proposal(request).key_fingerprint;

@@ -68,7 +68,6 @@ pub(crate) fn actions_strategy(max_len: usize) -> impl Strategy<Value = Vec<Acti
     prop::collection::vec(action, 1..max_len)
 }
 
-/// The state of the simulation.
 pub(crate) struct SagaSimulation {
     shard: Shard,
     now: UnixMillis,

@@ -21,7 +21,8 @@ pub(crate) struct StockOracle {
 impl StockOracle {
     pub(crate) fn record(&mut self, events: &[Event]) {
         for event in events {
-            // Test setup emits events 1 to 5 when it creates the products, and the oracle never sees those.
+            // The first event seen here is number 6, because the test setup emits five events when it creates
+            // the products.
             assert_eq!(
                 event.sequence,
                 self.last_sequence.max(5) + 1,

@@ -1,4 +1,4 @@
-//! Cache of verified tokens, so that repeated requests with one token cost one signature check.
+//! Cache of verified JWTs, so that repeated requests with one token cost one signature check.
 
 use std::sync::{Mutex, PoisonError};
 

@@ -82,7 +82,7 @@ impl ClaimRule {
     }
 }
 
-/// Compares as text, because some providers send booleans and numbers as strings.
+/// Compares as text, because some token issuers send booleans and numbers as strings.
 fn equals_as_text(value: &Value, expected: &str) -> bool {
     match value {
         Value::String(text) => text == expected,

@@ -18,8 +18,8 @@ pub enum JwtError {
     NoKeyForAlgorithm,
     #[error("the JWT's `kid` matches no configured key for its `alg`; a new key takes a few seconds to load")]
     UnknownKey,
-    /// The token's key is unknown, and this node's keys may be outdated, because its latest fetch from the
-    /// identity provider has not succeeded.
+    /// The token's key is unknown, but it may be valid. This node's latest fetch of keys from the identity
+    /// provider has not succeeded, so its keys may be outdated.
     #[error("{}", JwtError::KEYS_UNAVAILABLE_MESSAGE)]
     KeysUnavailable,
     #[error("the JWT's signature is invalid")]

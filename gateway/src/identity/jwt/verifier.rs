@@ -33,8 +33,8 @@ struct VerifierInner {
 struct KeyState {
     keys: KeySet,
     cache: TokenCache,
-    /// Encoded headers of verified tokens, with the final dot. A token that starts with one of these headers
-    /// has a known key.
+    /// Encoded headers of verified tokens, each including the dot that follows it. A header names the signing
+    /// key, so a token that starts with one of these headers needs no fetch of new keys.
     known_headers: [OnceLock<Box<[u8]>>; KNOWN_HEADERS_MAX],
 }
 

@@ -21,7 +21,7 @@ use super::{FakeBackend, Fault};
 pub(crate) static LARGE_SNAPSHOT: LazyLock<Bytes> = LazyLock::new(|| vec![0; 128 << 20].into());
 
 /// The name of the only snapshot in the fake backend's [`ConsistentCut`] (a set of shard snapshots for a
-/// backup).
+/// backup). The API returns this name in the `capture` field.
 const CUT_SNAPSHOT_NAME: &str = "1-00000000000000ab";
 
 impl ClusterAdmin for FakeBackend {

@@ -8,9 +8,9 @@ use tokio::sync::Semaphore;
 
 /// Replacement for the backend's normal handling of one call.
 pub(crate) enum Fault {
-    /// Fails with this error, without reaching the engine.
+    /// Fails with this error, without running the command or query.
     Error(SubmitError),
-    /// Returns this refusal regardless of the state.
+    /// Returns this refusal regardless of the backend's state.
     Refused(Refusal),
     /// Returns this response regardless of the request.
     Response(ShardResponse),

@@ -1,4 +1,4 @@
-//! The fake backend's implementation of the reservation and order lists.
+//! Lists reservations and orders in the fake backend that the HTTP gateway's tests use.
 
 use std::sync::MutexGuard;
 

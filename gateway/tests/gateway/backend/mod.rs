@@ -61,8 +61,8 @@ struct BackendState {
     should_fail_lists: bool,
     /// Whether copying a product's sale terms to the other shards that share its stock fails.
     should_fail_lane_syncs: bool,
-    /// For each idempotency key, when `submit_delayed` last refused a command. `submit_delayed` fails for a
-    /// command with that key that arrived before the refusal.
+    /// For each idempotency key, the last time that a command sent through `submit_delayed` was refused. A
+    /// command with the same key that arrived before that time fails as unavailable.
     refused_at: BTreeMap<String, std::time::Instant>,
     queue_delay: Duration,
     provider: FakeProvider,

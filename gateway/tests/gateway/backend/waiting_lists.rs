@@ -1,5 +1,6 @@
-//! The fake backend's support for waiting queues and lottery draws. Tests can make its replica reads lag or
-//! fail. It also fakes the randomness beacon, a public service whose numbered, signed rounds seed each draw.
+//! The fake backend's support for waiting queues and lottery draws. Tests can make reads from the local
+//! replica lag or fail. This module also fakes the randomness beacon, a public service that publishes a
+//! signature in each numbered round. One such signature seeds each draw.
 
 use bytes::Bytes;
 use engine::waiting_lists::{BeaconRound, DrawPhase, DrawView, WaitingListCommand, WaitingListTask};
@@ -104,7 +105,7 @@ impl FakeBackend {
         self.state().waiting_lists.proof = Some(proof);
     }
 
-    /// Returns the number of queries that this node's replica and the leader have received.
+    /// Returns two query counts: one for this node's replica and one for the leader.
     pub(crate) fn local_and_leader_query_counts(&self) -> (usize, usize) {
         let state = &self.state().waiting_lists;
         (state.local_query_count, state.leader_query_count)

@@ -58,7 +58,7 @@ impl Cluster {
         self.cluster_report.reports.insert(id, Err("connection refused".into()));
     }
 
-    /// Records `request`, and returns the nodes that will hold replicas.
+    /// Starts the requested cluster change, and returns the nodes that will hold replicas afterwards.
     #[track_caller]
     fn start_change(&mut self, request: &ClusterChange) -> Vec<NodeId> {
         self.layout =

@@ -20,7 +20,7 @@ use crate::replicas::store::ReplicaStore;
 use crate::replicas::{ReplicaSlot, Replicas};
 
 const DATA_DIR: &str = "/data";
-/// A shard that stays on the node.
+/// A shard whose replica the tests do not delete.
 const OTHER_SHARD: ShardId = ShardId(1);
 const REMOVAL_INDEX: u64 = 12;
 
@@ -155,8 +155,8 @@ async fn crash_at_any_step_of_a_deletion_leaves_the_replica_or_its_tombstone() {
             let storage = storage.crash_and_reopen(seed);
             let data_after_crash = storage.shard_data(SHARD).await;
 
-            // Interrupt the recovery too, with a power loss. This power loss also discards the unsynced
-            // writes that survived a process kill.
+            // Interrupt the recovery too, with a power loss. If the first crash was only a process kill,
+            // unsynced writes survived it, and this power loss can now discard them.
             storage.disk.cut_power_after(operation_count / 2 + seed);
             let _interrupted = storage.store.recover(storage.replicas.slots()).await;
             let storage = storage.crash_and_reopen(seed + 100).recover().await;

@@ -67,7 +67,8 @@ impl Cluster {
         let config =
             node_config(id, self.members.clone(), self.replica_count, &self.dir.path().join(id.to_string()));
         let node = Node::start(config, listener, Arc::new(AdmitAll)).await.unwrap();
-        // Mark the node as shutting down, so that it does not move leaderships to balance the load.
+        // Mark the node as shutting down. This stops its automatic leader balancing, so the test decides
+        // which node leads.
         node.draining.cancel();
         self.nodes.insert(id, node);
     }
@@ -108,8 +109,8 @@ impl Cluster {
         .await;
     }
 
-    /// Makes `voters` the only members, through `leader`. Waits until they serve the shard and the other
-    /// nodes have deleted their replicas.
+    /// Makes `leader` the leader, then has it change the membership to exactly `voters`. Waits until the
+    /// voters serve the shard and the other nodes have deleted their replicas.
     async fn set_voters(&self, leader: NodeId, voters: &[NodeId]) {
         self.make_leader(leader).await;
         let raft = self.slot(leader).replica().unwrap().raft.clone();
@@ -189,8 +190,8 @@ async fn emptied_replica_does_not_elect_a_stale_member() {
     cluster.stop_all().await;
 }
 
-/// Node 1 is removed and deletes its replica, then receives the first log entries again. They contain a
-/// membership in which node 1 is the only voter, but it must neither elect itself nor serve.
+/// Node 1 is removed and deletes its replica, then receives the first log entries again. Those entries
+/// contain an old membership in which node 1 is the only voter. Node 1 must neither elect itself nor serve.
 #[tokio::test(flavor = "local")]
 async fn emptied_replica_does_not_elect_itself_on_a_replayed_membership() {
     let cluster = Cluster::start(2, 1).await;
@@ -203,8 +204,8 @@ async fn emptied_replica_does_not_elect_itself_on_a_replayed_membership() {
     let append = AppendEntriesRequest { vote, prev_log_id: None, entries, leader_commit: None };
     // On a slow disk, the replica can close again before it responds, so an error is accepted too.
     assert!(reopened.raft.append_entries(append).await.ok().is_none_or(|response| response.is_success()));
-    // If the replica acted as the sole voter, it would elect itself at its next tick. That is well before it
-    // learns that it is not a member, so waiting for its deletion is long enough.
+    // Waiting for the deletion is long enough to detect a wrong election. A replica that acted as the sole
+    // voter would elect itself at its next tick, well before it learns of its removal and deletes itself.
     cluster.wait_for_deletion(1).await;
     assert_eq!(cluster.slot(1).log.vote(), Some(vote), "the replica started no election");
     assert!(!serving.has_changed().unwrap(), "the replica never served");
@@ -257,8 +258,9 @@ async fn replica_that_is_added_again_while_it_stops_keeps_its_data() {
     cluster.stop_all().await;
 }
 
-/// Node 4 must not become a voter while node 3 is down. Node 3 would not learn the id of node 4's data
-/// directory, so it could not detect a later loss of that data and could form a quorum with the empty node.
+/// Node 4 must not become a voter while node 3 is down. Voters detect that a peer lost its data by
+/// remembering the id of the peer's data directory, and node 3 would not learn node 4's id. If node 4 later
+/// lost its data, node 3 could form a quorum with the empty node.
 #[tokio::test(flavor = "local")]
 async fn promotion_waits_for_a_voter_that_is_down() {
     let mut cluster = Cluster::start(4, 3).await;
@@ -318,8 +320,9 @@ async fn node_replacement_and_rebalance_never_start_together() {
     cluster.stop_all().await;
 }
 
-/// A leader sends no heartbeats while it transfers leadership, so it can learn of the next term only from its
-/// successor. Here the successor cannot reach it, and it must still delete its replica once it is removed.
+/// A removed leader must delete its replica even if the new leader cannot reach it. This is hard because a
+/// leader sends no heartbeats while it transfers leadership, so no heartbeat response tells it of the next
+/// term.
 #[tokio::test(flavor = "local")]
 async fn removed_leader_that_misses_the_next_term_deletes_its_replica() {
     let cluster = Cluster::start(3, 3).await;

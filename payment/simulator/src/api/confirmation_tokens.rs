@@ -1,5 +1,5 @@
-//! Stripe confirmation tokens. A test endpoint creates them in place of Stripe.js, and they are checked
-//! before use.
+//! Creates, retrieves and validates Stripe confirmation tokens. Stripe.js normally creates them, but the
+//! simulator uses a test endpoint instead.
 
 use super::operation::{Operation, TargetIntent};
 use crate::form::FormFields;

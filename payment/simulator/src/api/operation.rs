@@ -1,4 +1,4 @@
-//! A parsed API request.
+//! A request to the simulated Stripe API that has been parsed and is ready to run.
 
 use serde_json::Value;
 
@@ -6,8 +6,8 @@ use crate::object::ApiError;
 use crate::render::Renderer;
 use crate::store::Transaction;
 
-/// The payment intent that an operation concerns. A test can inject a fault into the operations on one
-/// intent, such as the third intent created.
+/// The payment intent that an operation concerns. It lets a test inject a fault into only the operations on
+/// one intent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum TargetIntent {
     /// An intent that the operation creates and, if `also_confirms` is set, also confirms.
@@ -27,7 +27,6 @@ pub(crate) enum TargetIntent {
 
 type ExecuteFn = Box<dyn FnOnce(&mut Transaction<'_>) -> Result<Value, ApiError> + Send>;
 
-/// A parsed and validated API request.
 pub(crate) struct Operation {
     pub(crate) target: TargetIntent,
     /// Runs the operation. Its changes are kept even if it returns an error: a decline, for example, records

@@ -58,8 +58,8 @@ pub(super) fn retrieve(id: String, fields: FormFields) -> Result<Operation, ApiE
     }))
 }
 
-/// Saves a card for a customer. Built-in test cards such as `pm_card_visa` are shared by all customers, so
-/// for such a card a copy with a new id is attached.
+/// Saves a card for a customer. For a built-in test card such as `pm_card_visa`, attaches a copy with a new
+/// id, because all customers share the original.
 pub(super) fn attach(id: String, mut fields: FormFields) -> Result<Operation, ApiError> {
     let customer = fields.take_required_text("customer")?;
     fields.reject_unknown()?;

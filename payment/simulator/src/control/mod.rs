@@ -1,6 +1,6 @@
 //! The simulator's control routes, which are not part of the Stripe API. They serve the 3-D Secure page, list
 //! an account's stored objects (`audit`), read and advance the simulated clock, and count injected faults.
-//! They also perform actions that in reality need Stripe's dashboard or a bank.
+//! They also open disputes and roll webhook secrets, which in reality needs a bank or Stripe's dashboard.
 
 mod admin;
 mod audit;

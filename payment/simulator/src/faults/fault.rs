@@ -1,4 +1,4 @@
-//! The faults that a fault script can inject into the Stripe simulator.
+//! The faults that the Stripe simulator can inject into API requests and webhook deliveries.
 
 use std::time::Duration;
 

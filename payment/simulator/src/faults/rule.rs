@@ -1,12 +1,12 @@
-//! The rules of a fault script, which decide the requests and webhook events into which the payment simulator
-//! injects faults. `docs/simulator.md` describes each condition of a rule.
+//! The rules of a fault script, a file that tells the payment simulator which faults to inject. Each rule
+//! selects API requests or webhook events. `docs/simulator.md` describes each condition of a rule.
 
 use std::collections::HashMap;
 
 use super::fault::{RequestFault, WebhookFault};
 use crate::object::matches_event_type;
 
-/// The kind of API call, as selected by `step` in a fault script.
+/// The kind of API call, as named by a rule's `step` key in a fault script.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ApiCallKind {
     Create,

@@ -263,7 +263,8 @@ impl RawRule {
 
     fn take_should_retry(&mut self) -> Result<Option<bool>, String> {
         match self.should_retry.take().as_deref() {
-            // Stripe's clients expect `false` on a 500, since a retry would only replay the error.
+            // The value is for the `Stripe-Should-Retry` header. It defaults to `false`, because a retry with
+            // the same idempotency key would only replay the 500.
             None | Some("false") => Ok(Some(false)),
             Some("true") => Ok(Some(true)),
             Some("absent") => Ok(None),

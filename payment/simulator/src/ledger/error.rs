@@ -1,4 +1,4 @@
-//! Errors of the ledger, the payment provider simulator's write-ahead log.
+//! Errors of the Stripe simulator's write-ahead log, which is called the ledger.
 
 use std::io;
 use std::path::PathBuf;

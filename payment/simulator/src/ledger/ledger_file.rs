@@ -1,4 +1,5 @@
-//! Opens the ledger (the write-ahead log) and replays it, truncating an incomplete last write.
+//! Opens and replays the ledger, which is the Stripe simulator's write-ahead log. An incomplete last write is
+//! truncated.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{Read, Seek, SeekFrom, Write};

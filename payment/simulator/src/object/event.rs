@@ -54,8 +54,8 @@ pub(crate) struct Event {
     pub(crate) created: i64,
     #[serde(rename = "type")]
     pub(crate) event_type: String,
-    /// The account's API version when the event was created. The event is rendered in this version in API
-    /// responses, and for webhook endpoints that have no version of their own.
+    /// The Stripe account's API version when the event was created. API responses render the event in this
+    /// version. So do webhooks, unless the webhook endpoint has its own version.
     pub(crate) api_version: String,
     /// Id of the API request that caused the event.
     pub(crate) request: Option<String>,

@@ -87,8 +87,8 @@ pub(crate) struct Intent {
     pub(crate) id: String,
     /// The intent's number among all objects that the simulator has created.
     pub(crate) serial: u64,
-    /// The intent's number among the intents of all accounts, starting at 1. A fault injection rule can
-    /// select an intent by this number.
+    /// The intent's position in creation order among the intents of all accounts, starting at 1. A fault
+    /// injection rule can select an intent by this number.
     pub(crate) order: u64,
     /// Random part of the client secret.
     pub(crate) secret: String,

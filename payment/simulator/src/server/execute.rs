@@ -47,7 +47,8 @@ impl Drop for InFlightGuard {
 }
 
 /// Checks the idempotency key and selects the fault to inject. If the request creates a payment intent, also
-/// reserves the intent's sequence number, because fault injection rules select intents by that number.
+/// reserves the intent's sequence number. The number is needed this early because fault injection rules
+/// select intents by it.
 pub(super) fn admit(
     provider: &Arc<SimulatedProvider>,
     parsed: ParsedRequest,

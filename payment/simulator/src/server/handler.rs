@@ -65,7 +65,7 @@ async fn execute_with_fault(
     }
     let is_replay = admitted.response_to_replay.is_some();
     let (stored_response, entry_number) = execute(provider, admitted, meta);
-    // After a write failure the change may or may not be on disk, so report neither success nor failure.
+    // If the write fails, the change may still be on disk, so report neither success nor failure.
     if provider.ledger.wait_durable(entry_number).await.is_err() {
         return Reply::ResetConnection;
     }

@@ -6,7 +6,7 @@ use crate::card::PaymentMethod;
 use crate::idempotency::StoredResponse;
 use crate::object::{Charge, ConfirmationToken, Customer, Dispute, Event, Intent, Refund, WebhookEndpoint};
 
-/// A change to an account: the new value of an object, or the end of a webhook delivery.
+/// A change to a simulated Stripe account: the new value of an object, or the end of a webhook delivery.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Change {
@@ -35,7 +35,7 @@ pub(crate) struct LedgerEntry {
     pub(crate) at: i64,
     /// Last serial number issued. Every object and webhook delivery gets a serial number.
     pub(crate) serial: u64,
-    /// The highest sequence number reserved for a payment intent so far.
+    /// The highest payment intent number reserved so far. Fault injection scripts select intents by number.
     pub(crate) orders: u64,
     pub(crate) changes: Vec<Change>,
 }

@@ -157,6 +157,7 @@ impl<'a> Transaction<'a> {
     }
 
     fn find_intent_number(&self, object: &EventObject) -> u64 {
+        // An intent's `order` field holds its sequence number.
         let intent = match object {
             EventObject::Intent(intent) => return intent.order,
             EventObject::Charge(charge) => &charge.intent,

@@ -20,7 +20,7 @@ pub(crate) async fn run(provider: Arc<SimulatedProvider>, client: reqwest::Clien
         let (requests, wake_at) =
             collect_due_deliveries(&provider, DELIVERIES_IN_FLIGHT_MAX - in_flight.len());
         if !requests.is_empty() {
-            // Wait until the events are on disk, so that a crash cannot lose an event that was already sent.
+            // Send the events only after they are on disk, so that a crash cannot lose one that was sent.
             if provider.ledger.wait_durable(provider.ledger.last_appended()).await.is_err() {
                 return;
             }

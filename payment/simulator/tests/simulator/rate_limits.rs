@@ -6,7 +6,7 @@ use crate::fixture::{INTENT_PARAMS, SimulatorFixture};
 
 #[tokio::test]
 async fn rate_limit_response_includes_reason() {
-    // The limits are low enough that the requests below exceed them.
+    // The limits are in requests per second, and the loops below exceed them.
     let rate_limits = ApiRateLimits { per_account: Some(3), per_endpoint: Some(2) };
     let fixture = SimulatorFixture::with_options(|options| options.rate_limits = rate_limits).await;
     let client = fixture.client().with_idempotency_key("k");

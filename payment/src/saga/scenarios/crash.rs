@@ -53,7 +53,7 @@ impl CrashScenario {
         self.leaders = vec![current];
     }
 
-    /// Runs one action of the leader at index `leader`, or advances time if it has none. An action may call
+    /// Runs one action of the leader at `leader_index`, or advances time if it has none. An action may call
     /// the provider or report a result to the reservation. If `delivers_result` is false, the leader never
     /// learns the outcome.
     fn run_next_action(&mut self, leader_index: usize, fault: Fault, delivers_result: bool) {
@@ -186,8 +186,8 @@ fn recovers_from_random_faults() {
                 _ => {}
             }
         }
-        // A leader that missed a result would wait forever. In production only a crash loses a result, so
-        // elect a successor.
+        // Elect a new leader, because one that missed a result would wait forever. This is realistic: in
+        // production, a leader misses a result only if it crashes.
         scenario.elect_leader();
         scenario.finish_and_verify(seed);
     }

@@ -1,7 +1,8 @@
 //! Tests how the payment saga handles changes made at the payment provider: partial captures, refunds in the
 //! provider's dashboard, and disputes.
 //!
-//! The saga detects them in a sync step, which reads an order's captured amount, refunds and disputes.
+//! The saga detects these changes in a sync step, which reads an order's captured amount, refunds and
+//! disputes from the provider.
 
 use engine::UnixMillis;
 use engine::saga::{ObservedPayment, PaymentTask, PaymentTaskStep, ProviderResult};

@@ -97,12 +97,14 @@ impl SagaCoreHarness {
         self.respond_to_call(Endpoint::ListRefunds, refund_page_outcome(refunds, false))
     }
 
-    /// Replaces the shard's tasks with one task at `step`, for which webhook event `number` is pending.
+    /// Simulates the arrival of webhook event `number`: replaces the shard's tasks with one task at `step`
+    /// that has not handled this event yet.
     pub(super) fn deliver_webhook_event(&mut self, step: PaymentTaskStep, number: u64) {
         self.set_tasks(vec![PaymentTask { pending_event: Some(number), ..task_at_step(step) }]);
     }
 
-    /// Accepts the saga's pending reports to the shard, and returns the provider results in them.
+    /// Accepts the reports in which the saga tells the shard the results of its calls to the payment
+    /// provider. Returns those results.
     pub(super) fn take_results(&mut self) -> Vec<ProviderResult> {
         self.take_reports().into_iter().map(|(_, result)| result).collect()
     }
@@ -122,7 +124,8 @@ impl SagaCoreHarness {
         reports
     }
 
-    /// Returns the next action, if any, which must be a report.
+    /// Returns the saga's next report, or `None` if it has no action. Panics if the next action is not a
+    /// report.
     pub(super) fn next_report(&mut self) -> Option<(OperationId, PaymentTaskReport)> {
         match self.next_action()? {
             SagaAction::Report(op_id, report) => Some((op_id, report)),
@@ -130,7 +133,7 @@ impl SagaCoreHarness {
         }
     }
 
-    /// Expects a report, fails it, and returns its result.
+    /// Expects a report and tells the saga that writing it failed. Returns the provider result in the report.
     pub(super) fn fail_report(&mut self) -> ProviderResult {
         let (op_id, report) = self.next_report().expect("a report");
         self.core.on_report_result(self.now, op_id, Err(ReportError::Unknown));

@@ -1,5 +1,5 @@
-//! Scenarios for compensation (refunding a charge that has no order) with partial amounts: a partial capture
-//! made outside flashsale, or a charge refunded in several parts.
+//! Tests compensating refunds, which return a payment that has no order. In these scenarios, only part of the
+//! amount was captured (outside flashsale), or the payment is refunded in several parts.
 
 use engine::types::saga::ProviderResult;
 use serde_json::Value;
@@ -12,8 +12,8 @@ use crate::saga::AlarmCause;
 /// An amount below `PRICE`, the full amount of the test payment.
 const PARTIAL_AMOUNT: u64 = 600;
 
-/// Runs a compensation in which the saga's own refund has succeeded for `PARTIAL_AMOUNT`. The provider lists
-/// `refunds` for the payment intent, and reports `captured` as the captured amount.
+/// Returns a harness whose compensating refund has succeeded for `PARTIAL_AMOUNT`. The provider has listed
+/// `refunds` for the payment intent, and has reported `captured` as the captured amount.
 fn harness_after_partial_refund(refunds: &[Value], captured: u64) -> SagaCoreHarness {
     let mut harness = SagaCoreHarness::with_step(compensate_step(Some("re_1")));
     harness.respond_to_call(Endpoint::GetRefund, refund_outcome("re_1", "succeeded", PARTIAL_AMOUNT));

@@ -10,7 +10,7 @@ use crate::saga::ReportStatus;
 #[derive(Debug)]
 pub(super) struct ReservationModel {
     pub(super) step: Option<PaymentTaskStep>,
-    /// Whether the payment was abandoned, so that the buyer must end up uncharged.
+    /// Whether the payment was abandoned. If so, the buyer must end up uncharged.
     pub(super) is_abandoned: bool,
 }
 

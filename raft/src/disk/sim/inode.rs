@@ -2,7 +2,7 @@
 
 use std::io;
 
-/// Sector size. Devices promise atomic sector writes, but some simulated crashes break that promise.
+/// Sector size. A simulated crash may keep only some sectors of a write, or even only part of a sector.
 const SECTOR_BYTES: usize = 512;
 
 pub(super) type InodeId = u64;

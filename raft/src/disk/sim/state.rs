@@ -32,7 +32,8 @@ pub(super) struct DirChange {
 }
 
 impl DiskState {
-    /// Fails if the power is off, or if the process has crashed or been killed since boot number `boot`.
+    /// Fails if the power is off. Given the caller's `boot` number, also fails if the process has since
+    /// crashed or been killed.
     pub(super) fn check_alive(&self, boot: Option<u64>) -> io::Result<()> {
         if self.faults.is_powered_off() {
             return Err(io::Error::other("simulated power failure"));

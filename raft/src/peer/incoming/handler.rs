@@ -43,8 +43,8 @@ pub trait PeerRequestHandler: Send + Sync + 'static {
     /// Returns whether `node` is known to belong to this cluster. Must be cheap: it runs in the connection's
     /// read loop.
     ///
-    /// The server records the id of each peer's data directory. For an unknown node, the server postpones
-    /// this until that node sends a Raft message.
+    /// The server remembers the id of each peer's data directory, normally at the peer's first request. If
+    /// this method returns `false`, the server does not store that id until the peer sends a Raft message.
     fn knows_node(&self, _node: NodeId) -> bool {
         true
     }

@@ -169,8 +169,8 @@ impl<H: PeerRequestHandler> Acceptor<H> {
         if reason.is_protocol_violation() {
             increment(&self.counters.protocol_violations);
         }
-        // A normal close needs no warning. Peers that use `PeerPool::call_once` close the connection after
-        // every call. If the peer went down, this node's outgoing connection to it logs the outage.
+        // A normal close needs no warning, because `PeerPool::call_via_temporary_connection` closes its
+        // connection after every call. If the peer went down, this node's outgoing connection logs that.
         if matches!(reason, CloseReason::Closed | CloseReason::Stopping) {
             tracing::debug!(node, %address, %reason, "closed");
             return;

@@ -69,7 +69,8 @@ impl CloseReason {
 struct Session<H> {
     handler: Arc<H>,
     peer_id: NodeId,
-    /// Set until the peer registry has recorded which data directory (instance id) the peer runs on.
+    /// `Some` until the peer registry has recorded the peer's instance id, which identifies its data
+    /// directory.
     unregistered_peer: Option<UnregisteredPeer>,
     options: Arc<Options>,
     response_sink: Arc<ResponseSink>,
@@ -154,9 +155,9 @@ impl<H: PeerRequestHandler> Session<H> {
         Ok(())
     }
 
-    /// Dispatches a frame from a peer that may not be in the peer registry yet. First registers the peer if
-    /// the frame is a Raft message, or if the peer is a cluster member and this is not just a probe
-    /// connection.
+    /// Dispatches a frame from a peer that may not be in the peer registry yet. A Raft message registers the
+    /// peer first. So does any other frame from a cluster member, unless the peer connected only to inspect
+    /// this node (a probe).
     ///
     /// Pings also come through here, so a joining node is registered soon after it becomes a member.
     async fn dispatch_unregistered(

@@ -19,10 +19,10 @@ pub(super) const COALESCE_DELAY: Duration = Duration::from_millis(5);
 /// Returns whether `append` can be delayed because it only carries a commit index: it has no entries and
 /// directly follows `sent_up_to`, the last log id sent.
 ///
-/// If the previous append is still in flight, `last_sent_at` is when it was sent. openraft treats the
-/// response to the previous append as acknowledging the delayed append too. It therefore believes that the
-/// follower confirmed the leadership more recently than it really did. To bound that error, the previous
-/// append must be less than `COALESCE_DELAY` old.
+/// If the previous append is still in flight, `last_sent_at` is when it was sent, and it must be less than
+/// `COALESCE_DELAY` old. The age is limited because openraft counts the response to the previous append as
+/// acknowledging the delayed append too. openraft then believes that the follower confirmed the leadership
+/// more recently than it really did, and the limit bounds that error.
 pub(super) fn can_defer_commit(
     append: &AppendEntriesRequest<RaftTypes>,
     sent_up_to: Option<LogId>,

@@ -17,8 +17,8 @@ use crate::peer::stream::body_size_bytes;
 use crate::peer::{Error, FrameKind, Options, PeerPool, wire};
 use crate::types::{LogId, RaftTypes};
 
-/// Opens a replication stream. If the follower is down, waits up to `Options::backoff_max` before failing,
-/// because openraft retries immediately.
+/// Opens a replication stream. If the follower is down, waits up to `Options::backoff_max` before failing.
+/// openraft retries a failure immediately, so failing at once would cause a busy loop.
 pub(super) async fn open<'s, I, E>(
     peers: &PeerPool,
     follower: Follower,
@@ -31,8 +31,8 @@ where
 {
     let options = peers.options().clone();
     let (peer, deadline) = (peers.get_or_start_peer(follower.node), Instant::now() + options.backoff_max);
-    // A stale leader can still replicate to a follower that has left the cluster and has no address. openraft
-    // backs off only when `input` is polled, so without this sleep it would retry in a busy loop.
+    // Sleep before failing, to avoid a busy loop: openraft backs off only when `input` is polled. The address
+    // is missing when a stale leader replicates to a follower that has left the cluster.
     if matches!(peer, Err(Error::NoAddress { .. })) {
         tokio::time::sleep_until(deadline).await;
     }
@@ -197,7 +197,8 @@ where
         let (sent_append, is_complete) =
             SentAppend::trim_to_frame(&mut append, &self.follower, &self.options)?;
         if !is_complete {
-            // Later appends would leave a gap after the trimmed one. openraft restarts the stream from there.
+            // End the stream, because later appends would skip the entries that were trimmed off. openraft
+            // then opens a new stream that starts with those entries.
             self.input = None;
         }
         let body = wire::encode_append(self.stream_id, append);

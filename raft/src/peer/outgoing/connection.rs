@@ -137,8 +137,8 @@ impl PeerConnection {
         Ok(())
     }
 
-    /// Sends pings until the peer times out. Counts intervals instead of elapsed time, so that a pause of
-    /// this process is not blamed on the peer.
+    /// Sends pings until the peer has been silent for too long. Counts ping intervals instead of elapsed
+    /// time, so that a pause of this process is not blamed on the peer.
     async fn ping_loop(&self, period: Duration, silent_intervals_max: u32) -> Arc<str> {
         let mut ticks = interval(period);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

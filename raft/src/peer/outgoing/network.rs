@@ -76,9 +76,9 @@ impl<S: SnapshotSource> RaftNetworkFactory<RaftTypes> for NetworkFactory<S> {
     }
 
     async fn new_heartbeat_client(&mut self, target: NodeId, node: &BasicNode) -> RaftClient<S> {
-        // openraft creates a heartbeat client for a follower when this node becomes the leader or the
-        // follower joins the group. Reset the match index, because a follower that rejoins in the same term
-        // has deleted the entries that it acknowledged before.
+        // Forget which entries the follower acknowledged: if it was removed and rejoined in the same term, it
+        // has deleted them. The reset belongs here because openraft calls this method whenever a follower
+        // joins the group or this node becomes the leader.
         self.peers.reset_match_index(target, self.shard);
         self.client(target, node, ClientPurpose::Heartbeat)
     }

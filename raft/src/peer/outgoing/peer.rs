@@ -16,9 +16,9 @@ use crate::peer::counters::increment;
 use crate::peer::{Error, Options, TrafficCounters};
 use crate::types::NodeId;
 
-/// The initial delay between dials, which doubles up to `Options::backoff_max`. The delay counts from the
-/// start of the previous dial, so a connection that lasted longer is redialled as soon as it closes. The
-/// immediate redial reveals whether the peer's process is gone.
+/// The initial delay between dials. The delay doubles up to `Options::backoff_max`, and counts from the start
+/// of the previous dial. If a connection outlasts the delay, the peer is therefore redialled as soon as the
+/// connection closes. A refusal of that dial shows at once that the peer's process is gone.
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
 /// Time after which a connection counts as stable. A connection that closes sooner does not reset the
 /// backoff.

@@ -112,9 +112,9 @@ impl PeerPool {
     /// Sends one call (application-level RPC) to the node at `address`, over a temporary connection. Neither
     /// node records the other as a peer.
     ///
-    /// This makes it safe to call a node of another cluster, which may reject the local node's id as already
-    /// used. On a normal connection, that rejection would mark the local node as evicted from its own
-    /// cluster.
+    /// Use this to call a node that may belong to another cluster. That cluster may reject the local node's
+    /// id as already used. On a normal connection, the local node would take the rejection as an eviction
+    /// from its own cluster.
     ///
     /// # Errors
     /// Fails if the address is unreachable, the handshake fails, or the node refuses the call.
@@ -130,8 +130,8 @@ impl PeerPool {
         let peers = PeerPool::new(options, [(node, address.to_owned())]);
         let _disconnect = peers.inner.stop.clone().drop_guard();
         let response = peers.call(node, 0, kind, body, deadline).await;
-        // The remote node's rejection message would wrongly blame the local data directory, so return
-        // `OtherCluster` instead.
+        // The remote node rejected the local node's id. The usual error for that advises the operator about
+        // the local data directory, which is not at fault here.
         if peers.options().registry.is_evicted() { Err(Error::OtherCluster { node }) } else { response }
     }
 

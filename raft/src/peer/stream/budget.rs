@@ -33,7 +33,7 @@ impl InflightBudget {
 
     /// Waits in FIFO order for budget for a request of `bytes`. Returns `None` at `deadline`.
     pub(crate) async fn acquire(&self, bytes: usize, deadline: Instant) -> Option<BudgetPermit> {
-        // Trying first cannot overtake a waiter, because tokio gives released permits to waiters first.
+        // This fast path keeps the FIFO order, because tokio gives released permits to waiters first.
         if let Some(permit) = self.try_acquire(bytes) {
             return Some(permit);
         }

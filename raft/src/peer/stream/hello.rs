@@ -46,8 +46,8 @@ pub(crate) struct Hello {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct HelloRejection {
     pub(crate) reason: String,
-    /// Whether the dialler must exit, because it was replaced or is registered with a different data
-    /// directory.
+    /// Whether the dialler must exit. It must if another node has replaced it, or if its node id is
+    /// registered with a different data directory.
     pub(crate) is_permanent: bool,
 }
 
@@ -77,9 +77,10 @@ pub(crate) enum HelloError {
     Registry(#[from] RegisterError),
 }
 
-/// A dialler that this node may not have registered yet. Registration permanently ties a node id to one data
-/// directory, which would be wrong for a node that is still waiting to join or belongs to another cluster. It
-/// is therefore postponed, but must happen before the dialler's first Raft message is handled.
+/// A dialler that this node may not have registered yet. Registration is postponed because it permanently
+/// ties a node id to one data directory. That would be wrong for a dialler that is still waiting to join or
+/// belongs to another cluster. Registration must still happen before the dialler's first Raft message is
+/// handled.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct UnregisteredPeer {
     pub(crate) instance_id: u128,
@@ -244,7 +245,8 @@ fn decode_welcome(response: &Frame, hello: &Hello) -> Result<Hello, HelloError> 
     Err(HelloError::Mismatch(format!("sent {hello:?} but received {welcome:?}")))
 }
 
-/// Converts a rejection into an error. If it is permanent, also marks this node as evicted from the cluster.
+/// Converts a rejection into an error. If the rejection is permanent, also marks this node as evicted from
+/// the cluster.
 fn handle_rejection(response: &Frame, options: &Options) -> HelloError {
     match codec::decode::<HelloRejection>(&response.body) {
         Ok(HelloRejection { reason, is_permanent }) => {

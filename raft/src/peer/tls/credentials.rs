@@ -69,8 +69,8 @@ impl Credentials {
     }
 }
 
-/// Returns the crypto provider. It is passed explicitly, because a library should not install a process-wide
-/// default.
+/// Returns the crypto provider that this crate passes to rustls explicitly. A library should not install a
+/// process-wide default provider.
 pub(super) fn crypto_provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }

@@ -21,8 +21,9 @@ use super::{Credentials, HandshakeError};
 use crate::peer::SplitStream;
 use crate::types::NodeId;
 
-/// ALPN protocol id. A node's HTTP listener may use the same certificate as its peer listener. This id keeps
-/// an attacker from redirecting a connection from one listener to the other.
+/// ALPN protocol id of connections between nodes. A node's HTTP listener may use the same certificate as its
+/// peer listener, so an attacker could redirect a connection from one to the other. With this id, the
+/// handshake of a redirected connection fails.
 const ALPN_PROTOCOL: &[u8] = b"flashsale-peer";
 /// Time and byte limits for draining a connection after a failed handshake.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(100);

@@ -36,8 +36,8 @@ impl FollowerFixture {
         Self { node, peers }
     }
 
-    /// Returns the leader's openraft client for `shard`. Connects first, because an append stream fails if it
-    /// has no connection within a short time (the `backoff_max` peer option).
+    /// Connects to the follower and returns the leader's openraft client for `shard`. Connecting first is
+    /// needed because an append stream waits only briefly for a connection (the `backoff_max` peer option).
     pub(crate) async fn raft_client_for_shard<S: SnapshotSource>(&self, shard: u16) -> RaftClient<S> {
         self.peers.connect_all().unwrap();
         wait_until("the follower is connected", async || self.peers.connected_nodes() == [FOLLOWER]).await;

@@ -27,7 +27,8 @@ pub(crate) fn peer_options(node: NodeId) -> Options {
     Options {
         connect_timeout: Duration::from_millis(CALL_TIMEOUT_MS),
         ping_interval: Duration::from_millis(100),
-        // Longer than the test timeout, so that a chunk timeout cannot mask a missing cancellation.
+        // If this timeout fired during a test, it would end a snapshot transfer that the test expects to be
+        // cancelled. It is therefore longer than the test timeout.
         snapshot_chunk_timeout: 2 * TEST_TIMEOUT,
         ..Options::new("test", node)
     }

@@ -136,8 +136,8 @@ impl SnapshotSource for MemorySnapshot {
     }
 }
 
-/// A snapshot that is being received. Tests watch the reference count of `_alive` to detect when it is
-/// dropped.
+/// A snapshot that is being received. Tests detect that this sink was dropped by watching the reference count
+/// of `_alive`.
 #[derive(Debug)]
 pub(crate) struct MemorySnapshotSink {
     bytes: BytesMut,

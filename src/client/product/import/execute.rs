@@ -13,8 +13,8 @@ use serde_json::Value;
 use crate::client::{ApiClient, ApiRequest, Error, product_path};
 use crate::output;
 
-/// Maximum requests in flight. It is high enough for writes to share the server's disk syncs, and well below
-/// the server's default limit on connections per address.
+/// Maximum requests in flight. It is high enough that the server can sync several writes to disk at once, and
+/// well below the server's default limit on connections per IP address.
 const CONCURRENT_REQUESTS_MAX: usize = 32;
 
 /// What an import did.

@@ -128,8 +128,8 @@ async fn has_payment_provider(api: &ApiClient) -> Result<bool, Error> {
     }
 }
 
-/// Lists all products with consistent reads. A stale list could miss a SKU, and the import would then create
-/// a duplicate.
+/// Lists all products with consistent reads. The import matches rows to existing products by SKU, so it would
+/// create a duplicate of any product that a stale list omits.
 async fn list_products(api: &ApiClient) -> Result<Vec<Product>, Error> {
     let list_call =
         ApiRequest::get("/v1/products").query("limit", Some("100")).query("consistent", Some("true"));

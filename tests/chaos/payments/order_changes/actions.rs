@@ -1,5 +1,5 @@
-//! The actions of the order changes test. Each checkout edits and pays a reservation. The resulting order is
-//! then refunded, disputed or returned at random.
+//! The actions of a chaos test that changes paid orders. Each checkout edits and pays a reservation. The
+//! resulting order is then refunded, disputed or returned at random.
 
 use std::time::Duration;
 
@@ -82,7 +82,7 @@ pub(super) struct OrderWorkload<'a> {
 }
 
 impl OrderWorkload<'_> {
-    /// Reserves one unit, edits the hold at random, pays it and waits for the capture.
+    /// Reserves one unit, edits the hold (unpaid reservation) at random, pays it and waits for the capture.
     pub(super) async fn check_out(&self, number: usize) -> PaidOrder {
         let mut rng = TestRng::new(self.seed, (1 << 32) + number as u64);
         let customer = Customer::new(&self.products[number % self.products.len()], number, &[]);
@@ -140,8 +140,8 @@ impl OrderWorkload<'_> {
         (quantity, quantity * UNIT_PRICE_CENTS + charges_total)
     }
 
-    /// Makes one to three changes to the order. The first change cycles through [`ORDER_CHANGES`] from order
-    /// to order, so that even a short run covers every kind.
+    /// Makes one to three changes to the order. The order's number selects the first change from
+    /// [`ORDER_CHANGES`], so that even a short run covers every kind.
     pub(super) async fn change_order(&self, mut paid_order: PaidOrder, intent: &LedgerIntent) -> PaidOrder {
         let mut rng = TestRng::new(self.seed, (2 << 32) + paid_order.number as u64);
         for step in 0..=rng.below(3) {

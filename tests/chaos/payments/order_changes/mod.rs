@@ -30,8 +30,8 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(180);
 /// changes.
 const DROP_WEBHOOKS_EVERY_NTH_INTENT: u64 = 3;
 
-/// Faults as (kind, options, probability). The test also calls the provider directly, as if from its
-/// dashboard, and does not retry. The endpoints that it calls are therefore delayed but never made to fail.
+/// Faults as (kind, options, probability). The endpoints that the test itself calls are delayed but never
+/// made to fail, because the test does not retry. Those calls imitate staff who use the provider's dashboard.
 const PROVIDER_FAULTS: [(&str, &str, f64); 15] = [
     ("webhook_drop", "", 0.3),
     ("webhook_duplicate", "", 0.2),
@@ -133,8 +133,8 @@ async fn run_rounds(
     let (mut finished, mut paid) = (Vec::new(), Vec::new());
     for round in 0..=payment_count.div_ceil(PAYMENTS_PER_KILL_CYCLE) {
         let numbers = (round * PAYMENTS_PER_KILL_CYCLE..payment_count).take(PAYMENTS_PER_KILL_CYCLE);
-        // The leader of shard 0 polls the provider's events. Adding 2 makes round 1 kill that leader. Round 1
-        // is the first round that changes orders.
+        // Selects the shard whose leader is killed. Adding 2 selects shard 0 in round 1, the first round that
+        // changes orders. That matters because the leader of shard 0 polls the provider for those changes.
         let shard = (round + 2) % workload.products.len();
         // Read the ledger once, before the kill. Reading it is slow and would delay `probe`, which measures
         // how soon the cluster recovers.

@@ -84,7 +84,8 @@ pub(super) async fn list_unsettled(workload: &OrderWorkload<'_>) -> Vec<String> 
     };
     unsettled.extend(order_charges::violations(&ledger, &orders));
     if unsettled.is_empty() {
-        // Totals can match while a failed refund is unrecorded, or still recorded as pending.
+        // Compare the refunds too. The totals can match even if the cluster has no record of a failed refund,
+        // or still shows that refund as pending.
         let intents: HashMap<&str, &LedgerIntent> =
             ledger.iter().map(|intent| (intent.id.as_str(), intent)).collect();
         for order in &orders {
@@ -149,8 +150,8 @@ fn allowed_returned_units(paid_order: &PaidOrder, order: &Order, refunds: &[Valu
     } else if paid_order.restocking_refunds.is_empty() {
         vec![paid_order.returned_units]
     } else {
-        // A refund failed. If the order was fully refunded before the failure, all its units stay on sale. So
-        // both values are acceptable.
+        // A refund failed, so two values are acceptable. If the order counted as fully refunded before the
+        // failure, all its units went back on sale and stay there. Otherwise only the returned units did.
         vec![paid_order.returned_units, paid_order.quantity]
     }
 }

@@ -122,7 +122,8 @@ async fn replica_count(cluster: &Cluster) -> usize {
     status["replicas"].as_u64().and_then(|count| count.try_into().ok()).unwrap_or(members.len())
 }
 
-/// Returns the held and sold units of `product` on `node`, or on another node if `node` lacks its shard.
+/// Returns the held and sold units of `product` in the audit. Uses the row of `node`, or another node's row
+/// if `node` has no replica of the product's shard.
 fn audited_units(audit: &Value, node: u64, product: &str) -> Option<UnitCounts> {
     let rows = audit["products"].as_array()?.iter().filter(|row| row["product_id"] == product);
     let row = rows.max_by_key(|row| row["node"] == node)?;
@@ -136,7 +137,8 @@ pub async fn check_payments(
     product: &str,
     records: &[AttemptRecord],
 ) {
-    // Report unknown outcomes first, because they would cause secondary violations.
+    // Check for requests with an unknown outcome first, because they would make the later checks report
+    // misleading violations.
     provider.assert_no_violations(&unknown_outcomes(records));
     provider.wait_until_settled().await;
     check_settled_payments(cluster, provider, &[product], records).await;

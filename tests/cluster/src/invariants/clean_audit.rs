@@ -1,5 +1,5 @@
 //! Checks the server's own audit, which recounts every reservation and order on every replica. The audit must
-//! report no violations, and each product's available, held and sold units must add up to its total.
+//! report no violations. Each product's available, held and sold units must add up to its total stock.
 
 use serde_json::Value;
 

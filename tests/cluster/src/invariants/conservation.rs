@@ -18,7 +18,7 @@ pub struct StockSample {
 }
 
 impl StockSample {
-    /// Parses a stock response. A missing field becomes an impossibly large value, so that the check fails.
+    /// Parses a stock response. A missing field becomes a huge value, so that [`violations`] reports it.
     pub fn from_json(node: u64, product: &str, stock: &Value) -> StockSample {
         let number = |field: &str| stock[field].as_u64().unwrap_or(u64::MAX >> 8);
         StockSample {
@@ -37,7 +37,7 @@ impl StockSample {
     }
 }
 
-/// Checks `samples`. Every product is expected to have `stock` units.
+/// Checks `samples`. Every product is expected to have `total_stock` units.
 pub fn violations(samples: &[StockSample], total_stock: u64) -> Vec<String> {
     let mut violations = Vec::new();
     let mut by_version: HashMap<(&str, u64), &StockSample> = HashMap::new();

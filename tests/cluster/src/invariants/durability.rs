@@ -11,7 +11,7 @@ use crate::wait::wait_until_some;
 
 /// Time allowed for a read, including any leader election that delays it.
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
-/// Maximum number of reservations for which every node is queried.
+/// If a test has more reservations than this, each is read from one node instead of from all nodes.
 const FULL_CHECK_RESERVATIONS_MAX: usize = 1_000;
 const CONCURRENT_READS_MAX: usize = 16;
 

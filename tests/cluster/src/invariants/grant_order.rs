@@ -1,5 +1,5 @@
-//! Checks that a reservation request is never granted if it starts after a `sold_out` response. This is the
-//! part of linearizability and fair ordering that clients can observe.
+//! Checks that a reservation request is never granted if it starts after another request for the product got
+//! a `sold_out` response. This is the part of linearizability and fair ordering that clients can observe.
 
 use std::collections::HashMap;
 use std::time::Instant;

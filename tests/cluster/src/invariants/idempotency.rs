@@ -45,8 +45,9 @@ pub async fn resend(api: &Api, records: &[AttemptRecord]) -> Vec<ResentAttempt> 
 
 /// Checks the responses to resent requests.
 ///
-/// A refused request is evaluated again when resent, and may then be granted. That is valid. But if the
-/// response has the `Idempotent-Replayed` header, a delayed copy was granted earlier, which is a violation.
+/// A refused request is evaluated again when resent, so it may validly be granted now. But a grant with the
+/// `Idempotent-Replayed` header is a violation: it shows that a delayed copy of the refused request had
+/// already been granted.
 pub fn violations(resent: &[ResentAttempt]) -> Vec<String> {
     let mut violations = Vec::new();
     for ResentAttempt { record, response } in resent {

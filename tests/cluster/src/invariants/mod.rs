@@ -2,7 +2,7 @@
 //!
 //! Each check is a pure function from a test's observations to a list of violations, so unit tests can show
 //! that the check detects violations. Some modules also collect the observations from the cluster. A
-//! violation's message cites the invariant's id in `docs/reliability.md`.
+//! violation's message cites an invariant id, which `docs/reliability.md` defines.
 
 pub mod charged_once;
 mod checks;

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use super::recovery::RECOVERY_TIME_MAX;
 
-/// Allowed delay before a test sees a change: the time that a shard may need to recover, plus one second.
+/// Allowed delay before a test sees a change: a shard's recovery time after a fault, plus one second.
 const VISIBILITY_DELAY_MAX: Duration = RECOVERY_TIME_MAX.saturating_add(Duration::from_secs(1));
 
 /// Time allowed for a payment, from its first request.

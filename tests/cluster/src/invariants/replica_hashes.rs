@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-/// Checks the state hashes in `audit`, a response of the cluster's audit endpoint. It must cover the expected
-/// numbers of shards and replicas, and the hashes of each shard must match.
+/// Checks the state hashes in `audit`, a response of the cluster's audit endpoint. The response must cover
+/// the expected numbers of shards and replicas, and the hashes of each shard must match.
 pub fn violations(audit: &Value, shard_count: usize, replica_count: usize) -> Vec<String> {
     let compared_shards = audit["shards"].as_array().cloned().unwrap_or_default();
     let mut violations = Vec::new();

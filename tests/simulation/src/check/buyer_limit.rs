@@ -13,10 +13,10 @@ use super::value_history::ValueHistory;
 #[derive(Debug, Default)]
 pub(crate) struct BuyerLimitCheck {
     units_by_buyer: BTreeMap<(ProductId, BuyerId), ValueHistory<u64>>,
-    /// The units that each reservation has added to `units`.
+    /// The units that each reservation has added to `units_by_buyer`.
     units_by_reservation: BTreeMap<ReservationId, u32>,
     restocks: RestockTracker,
-    /// Entries of `units` that changed since the last check.
+    /// Entries of `units_by_buyer` that changed since the last check.
     changed_keys: BTreeSet<(ProductId, BuyerId)>,
 }
 

@@ -105,7 +105,7 @@ impl InvariantChecker {
         self.last_applied.get(&(node, shard)).copied()
     }
 
-    /// Forgets a node's applied positions, because a new process resumes from its durable state.
+    /// Forgets which entries a node has applied, because its new process resumes from the state on disk.
     pub(crate) fn on_process_start(&mut self, node: u64) {
         self.last_applied.retain(|(replica_node, _), _| *replica_node != node);
         self.delivery.values_mut().for_each(|check| check.on_process_start(node));
@@ -138,7 +138,8 @@ impl InvariantChecker {
         is_new
     }
 
-    /// Starts to track the state of each order. Must be called before any order is archived.
+    /// Starts to record the expected state of each order, to check that archiving does not alter it. Must be
+    /// called before any order is archived.
     pub(crate) fn start_order_history(&mut self) {
         self.reference_shards.values_mut().for_each(ReferenceShard::start_order_history);
     }

@@ -1,5 +1,5 @@
-//! Counts rare commands and events, so that tests can require a series of simulation runs to cover each of
-//! them. Each run has its own seed.
+//! Counts rare commands and events, so that tests can require each of them to occur in a series of simulation
+//! runs.
 
 use std::collections::BTreeMap;
 
@@ -41,7 +41,7 @@ const RARE_COUNTERS: [&str; 6] = [
     "lanes: holds enlarged",
 ];
 
-/// Returns the names of the counters that are too low for that many runs. The minimums assume the
+/// Returns the names of the counters that are too low for `run_count` runs. The minimums assume the
 /// simulation's default options.
 pub(crate) fn counters_below_minimum(counts: &BTreeMap<String, u64>, run_count: u64) -> Vec<&'static str> {
     let required = COMMON_COUNTERS

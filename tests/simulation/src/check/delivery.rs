@@ -14,15 +14,15 @@ pub(crate) struct DeliveryCheck {
     shard: ShardId,
     plan: ReceiverPlan,
     consumer: ConsumerName,
-    /// The sequence number up to which the receiver needs no more events, keyed by the number of replays so
-    /// far. A replay is an operator's request to deliver events from another position.
+    /// The sequence number up to which the receiver needs no more events. An operator can request a replay,
+    /// which restarts delivery at another position, so there is one entry for each replay count.
     received_up_to: BTreeMap<u32, u64>,
     /// The highest cursor (sequence number of the last acknowledged event) that the shard has committed.
     acknowledged_max: u64,
-    /// For each node, the log index that its process had applied when it last sent a batch. The node reads
-    /// its next batch from the state at that index or a later index.
+    /// For each node, the log index that it had applied when it last sent a batch. Its next batch must
+    /// reflect the shard's state at that index or later.
     applied_at_last_delivery: BTreeMap<u64, u64>,
-    /// Whether a replica may lack acknowledged events, so that a replay can miss them.
+    /// Whether replicas are allowed to delete acknowledged events. A replay then skips the deleted events.
     pub(super) may_drop_acknowledged: bool,
 }
 
@@ -72,8 +72,9 @@ impl DeliveryCheck {
             return Err(format!("event {skipped} was skipped"));
         }
         let start = cursor + batch.missed_count;
-        // A replay may miss events that a node no longer stores. Nodes store only some of the events from
-        // before the receiver's subscription or before a state machine upgrade.
+        // Only a replay may miss events, and only those that a node is not required to store. These are the
+        // events from before the receiver's subscription or a state machine upgrade and, if
+        // `may_drop_acknowledged` is set, all acknowledged events.
         let missable_sequence_max = if self.may_drop_acknowledged {
             self.acknowledged_max
         } else {
@@ -101,8 +102,8 @@ impl DeliveryCheck {
     /// Returns whether the receiver is subscribed and has every event that it wants since the latest replay.
     pub(super) fn is_complete(&self, reference: &ReferenceShard) -> bool {
         self.received_up_to.last_key_value().is_some_and(|(_, &received)| {
-            // A node reports dropped events only together with the next event that it delivers. If the newest
-            // events were dropped, no report comes, so count all acknowledged events as received.
+            // Count all acknowledged events as received if nodes may delete them. A node reports deleted
+            // events only with the next event that it delivers, so it never reports deleting the newest ones.
             let received =
                 if self.may_drop_acknowledged { received.max(self.acknowledged_max) } else { received };
             self.first_subscribed_sequence(reference, received, u64::MAX).is_none()

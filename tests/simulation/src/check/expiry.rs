@@ -1,9 +1,9 @@
 //! Checks that holds (unpaid reservations) expire on time, measured in the simulation's virtual time. A hold
 //! may expire early by at most 0.1% of its duration. In a healthy cluster, it may be at most a second late.
 //!
-//! A new leader gets the time from other nodes and cannot tell how long their messages were delayed. On slow
-//! links, a hold that spans two elections may therefore expire early by up to one round trip. The check
-//! allows for that, but allows nothing extra for a wrong wall clock.
+//! On slow links, a hold that spans two elections may expire earlier still, by up to one round trip. The
+//! cause is that a new leader gets the time from other nodes, and cannot tell how long their messages were
+//! delayed. The check allows for this error, but not for a wrong wall clock.
 //!
 //! Also checks that a payment times out between its deadline and the end of a grace period. At the deadline,
 //! the leader reads the payment from the payment provider once more. That read shows whether the buyer
@@ -104,7 +104,8 @@ impl ExpiryCheck {
             return None;
         }
         let applied_at = *self.applied_at.get(&view.id)?;
-        // An edit or the failure of a payment may be applied after the deadline.
+        // A hold can be edited, or resume after a failed payment, when its deadline has already passed. Its
+        // lateness then counts from that moment.
         let due = (applied_at + duration).max(held_at);
         let was_healthy = self.was_healthy(due);
         self.checked_count += u64::from(was_healthy);
@@ -130,8 +131,8 @@ impl ExpiryCheck {
         if !self.checked_timeouts.insert((id, attempt)) {
             return None;
         }
-        // Only version 1 of the shard's state machine starts attempts without an amount. That version has no
-        // grace period.
+        // An attempt without an amount gets no grace period. It was started by version 1 of the shard's state
+        // machine, which has none.
         let grace_end = payment.pay_by.0 + payment.amount.map_or(0, |_| PAYMENT_GRACE_MS);
         let lateness = time.0.saturating_sub(grace_end);
         let time_to_deadline_ms = payment.pay_by.since(view.created_at).0;

@@ -1,9 +1,9 @@
 //! Checks fairness: within a leader term, units of a product are granted in the order in which the leader
 //! received the reservation requests.
 //!
-//! If a product's stock is split over several shards, each shard's share (a lane) is checked separately. Such
-//! products have one exception. A request can find its lane sold out when it is applied, and then wait for
-//! units from another lane. Later requests may overtake it, so its order is not checked.
+//! If a product's stock is split over several shards, each shard's share (a lane) is checked separately. A
+//! request that finds its lane sold out can wait for units from another lane. Later requests may overtake the
+//! waiting request, so the check skips it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -55,7 +55,7 @@ impl OpHistory {
         self.records.borrow_mut()[record_id].arrived_at = Some(self.clock.now_ms());
     }
 
-    /// Records the client's result and checks that an acknowledged write has already been applied.
+    /// Records the client's result. If the result acknowledges a write, checks that a replica has applied it.
     pub(crate) fn record_completion(&self, record_id: usize, node: u64, result: &ClientResult) {
         let now = self.clock.now_ms();
         self.timeline.hash_numbers(&[2, record_id as u64, node]);

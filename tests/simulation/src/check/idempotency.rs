@@ -1,8 +1,8 @@
 //! Checks that the requests of a simulation run were handled idempotently.
 //!
 //! An idempotency key has at most one effect and one successful response. A different body under the same key
-//! is refused without effect. Once a request is refused, no earlier request with the same key and body may be
-//! granted (applied).
+//! is refused without effect. If a retry is refused, an earlier request with the same key and body must not
+//! be granted (applied), because the client relies on the refusal.
 //!
 //! A request that was reported as not executed must have no effect, so that the buyer can safely buy
 //! elsewhere.
@@ -91,8 +91,8 @@ fn check_against_granted(record: &OpRecord, granted: &OpRecord) -> Option<String
             describe_body(granted)
         ));
     }
-    // `NotReady` is not a final refusal, so it is ignored. It asks the client to retry until the node has
-    // activated the state machine version that the request needs.
+    // Ignore `NotReady`, because it is not final. It only asks the client to retry until the shard is
+    // initialized and its state machine version is new enough for the request.
     let refusal =
         record.refusal().filter(|refusal| !matches!(refusal, Refusal::KeyReused | Refusal::NotReady))?;
     (is_same_body && record.arrived_at > granted.arrived_at).then(|| {

@@ -45,8 +45,8 @@ impl InventoryCheck {
         let previous = self.reservations.insert(view.id, (view.status, units));
         match previous {
             Some((ReservationStatus::Held | ReservationStatus::Paying, units)) => counts.held -= units,
-            // The units were already counted as sold, and a refund or return may have restocked them since.
-            // Do not count them again.
+            // Another event for a reservation that is already paid changes no counts. Its units were counted
+            // as sold before, and a refund or return may have restocked them since.
             Some((ReservationStatus::Paid, _)) if view.status == ReservationStatus::Paid => return None,
             _ => {}
         }

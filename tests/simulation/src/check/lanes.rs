@@ -46,9 +46,9 @@ struct MultiLaneProduct {
     transfers: BTreeMap<(u16, u16), (u64, u64)>,
     /// The units that are neither held nor sold, over all lanes.
     available_units: u64,
-    /// The increases of `available` that no leader has applied yet, by shard and log index.
+    /// The increases of `available_units` that no leader has applied yet, by shard and log index.
     pending_gains: BTreeMap<(ShardId, u64), u64>,
-    /// The availability that clients can observe at each virtual time: `available` minus `pending_gains`.
+    /// What clients can observe at each simulated time: `available_units` minus `pending_gains`.
     visible_available: ValueHistory<u64>,
 }
 
@@ -62,7 +62,7 @@ impl MultiLaneProduct {
         self.transfers.values().map(|(_, units)| units).sum()
     }
 
-    /// Returns whether `transfer` is sent for the first time.
+    /// Records `transfer` as in transit, unless it is a repeat. Returns whether it is new.
     fn on_sent(&mut self, transfer: &LaneTransfer) -> bool {
         let last = self.transfers.entry((transfer.from, transfer.to)).or_default();
         let is_new = transfer.number > last.0;
@@ -147,8 +147,8 @@ impl LaneCheck {
             if available > product.available_units {
                 product.pending_gains.insert(entry, available - product.available_units);
             }
-            // If the available units decreased, first cancel this shard's earlier increases that its leader
-            // has not applied yet.
+            // A decrease may take units that this shard gained in entries that its leader has not applied
+            // yet. Cancel those pending gains first, so that the same units are not subtracted twice.
             let mut loss = product.available_units.saturating_sub(available);
             for (_, gain) in product.pending_gains.range_mut((entry.0, 0)..entry).rev() {
                 let cancelled = loss.min(*gain);
@@ -160,8 +160,8 @@ impl LaneCheck {
         violations
     }
 
-    /// Records the sale terms (the product's settings) of each lane in `state`. Every lane must copy its
-    /// terms from lane 0. Called after the shard has applied a log entry.
+    /// Records the product settings of each lane in `state`, so that `check_terms` can compare them with
+    /// those of lane 0. Called after the shard has applied a log entry.
     pub(super) fn record_terms(&mut self, state: &Shard) {
         for (id, product) in &mut self.products {
             product.terms_by_lane.extend(state.lane_view(id).map(|view| view.lane).zip(state.lane_terms(id)));

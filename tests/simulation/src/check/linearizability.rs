@@ -95,8 +95,8 @@ fn linearization_index(
     {
         Observation::WaitingList(index) => index,
         Observation::Unchecked => return Ok(None),
-        // `from` does not apply: a retried request gets the result of an earlier write with the same
-        // idempotency key.
+        // The index may be below `from`, because a retried request gets the result of an earlier write with
+        // the same idempotency key.
         Observation::Write(index) => (index <= to).then_some(index),
         Observation::SoldOut(product, quantity) => {
             reference.stock_history.get(product).and_then(|versions| {
@@ -126,8 +126,8 @@ fn linearization_index(
             versions.first_match(from, to, |refund| refund == observed)
         }
     };
-    // A log entry holds a batch of commands. The request may have been refused partway through a batch, in an
-    // intermediate state that has no log index. The index of that entry is then also valid.
+    // Also accept the index of a log entry in which this request was refused. An entry holds a batch of
+    // commands, so the refusal may reflect a state partway through the batch, which has no index.
     let refused_at = record
         .refusal()
         .and(record.intended_reservation_id())

@@ -45,8 +45,8 @@ impl MembershipCheck {
     }
 
     /// Records that a node deleted its replica, and returns a violation if the node is a voter of the shard.
-    /// Since the replica closed, the node may have been added back as a learner, which is allowed. It cannot
-    /// have been promoted to voter while its replica was closed.
+    /// Being a learner is allowed, because the leader may add the node back between the closing of the
+    /// replica and its deletion. The leader cannot promote a closed replica to voter.
     pub(super) fn on_deleted(&mut self, node: u64, shard: ShardId) -> Option<String> {
         self.deleted_replicas.insert((node, shard));
         self.is_voter(node, shard).then(|| {

@@ -1,6 +1,6 @@
-//! Tracks the expected state of orders and refunds, to check that moving them to archive files does not alter
-//! them. Only events change the expected state, so an order must look the same in memory, in an archive file,
-//! and after it is restored to memory.
+//! Checks that archiving does not alter orders and refunds. Their expected state is built from the shard's
+//! events alone. An order must match that state in memory, in an archive file, and after it is restored to
+//! memory.
 
 use std::collections::BTreeMap;
 

@@ -120,8 +120,8 @@ fn net_amount(intent: &AuditedIntent) -> i64 {
     intent.captured - intent.refunded
 }
 
-/// Reports payment attempts that created a second intent. That is allowed only after the provider has stored
-/// a server error under the first idempotency key.
+/// Reports payment attempts that created a second intent. A second intent is allowed only if the provider
+/// stored a server error under the first idempotency key, because that key can then never succeed.
 fn duplicate_intents(account: &AccountAudit) -> impl Iterator<Item = String> {
     let mut seen = BTreeSet::new();
     account.intents.iter().filter_map(move |intent| {

@@ -105,8 +105,8 @@ impl ReferenceShard {
     }
 
     /// Checks that `event` equals the committed event with the number `sequence`. Returns whether its buyer
-    /// data was redacted. The event was read at log index `read_index` or later, so it must be redacted if
-    /// its buyer had been erased by that index.
+    /// data was redacted. Redaction is required if the buyer's personal data was erased at or before
+    /// `read_index`, which is the earliest log index at which the event can have been read.
     pub(crate) fn check_event(&self, sequence: u64, event: &Event, read_index: u64) -> Result<bool, String> {
         let committed = self
             .events_after(sequence - 1)
@@ -180,8 +180,8 @@ impl ReferenceShard {
         let (mut outcomes, mut events) = (Vec::new(), Vec::new());
         if let Some(batch) = batch {
             self.state.apply(batch, &mut outcomes, &mut events);
-            // A real node takes these to run payment tasks and write event files. The reference copy does
-            // neither, so discard them before they accumulate.
+            // The state queues payment task changes and encoded events for a real node to process. Nothing
+            // processes them here, so discard them before they accumulate.
             drop((self.state.take_changed_tasks(), self.state.take_event_blocks()));
         }
         let entry =

@@ -1,6 +1,6 @@
 //! Checks that an accepted edit gives a reservation the requested values and the matching total price. The
-//! simulation's stock and expiry checks rely on this check, because they take the edited values from the
-//! reservation's events.
+//! simulation's other checks trust the edited quantity and expiry time, so only this one would notice a wrong
+//! value.
 
 use engine::view::{ReservationStatus, ReservationView};
 use engine::{Command, CommandSuccess, EditReservation, Outcome};

@@ -13,9 +13,9 @@ pub(super) struct RestockTracker {
     restocked_units: BTreeMap<OrderId, u32>,
     /// Orders that are restocked once they are fully refunded.
     restock_requested_orders: BTreeSet<OrderId>,
-    /// Orders whose refund had `restock` set but failed, because the charge was already fully refunded. State
-    /// machine version 1 does not restock such an order, but later versions do. Events do not reveal the
-    /// version, so the tracker accepts either result.
+    /// Orders whose refund had `restock` set but failed, because the payment was already fully refunded. A
+    /// shard on state machine version 1 does not restock such an order, but later versions do. Events do not
+    /// reveal the version, so the tracker accepts either result.
     restock_optional_orders: BTreeSet<OrderId>,
 }
 

@@ -59,11 +59,11 @@ pub(super) async fn read_orders(client: SimClient, sale: Rc<FinishedSale>) {
     }
 }
 
-/// Refunds orders, returns their units and has their payments read again from the payment provider, until the
-/// clients are stopped.
+/// Changes orders until the clients are stopped. A change is a refund, a return of units, or a request to
+/// sync the order with the payment provider.
 pub(super) async fn change_orders(client: SimClient, sale: Rc<FinishedSale>) {
-    // This counter is the idempotency key, so start above the keys that the sale used. The shards have
-    // forgotten those keys, but the simulation's checker would still treat a reused key as a retry.
+    // Start above the keys that the sale used. Those keys have expired on the shards, but the simulation's
+    // invariant checks would still treat a reused key as a retry.
     let mut idempotency_key = 1_000_000;
     // A changed order stays in memory for another day, so let the first orders move to the archive before
     // changing any.
@@ -76,7 +76,7 @@ pub(super) async fn change_orders(client: SimClient, sale: Rc<FinishedSale>) {
 }
 
 /// Erases buyers until the clients are stopped. After each erasure, reads the order and sometimes requests a
-/// replay of past events. Neither may show the erased buyer.
+/// replay of past events. The order and the events must not show the erased buyer.
 pub(super) async fn erase_buyers(client: SimClient, sale: Rc<FinishedSale>) {
     client.sleep_random_ms(1_000, 4_000).await;
     while client.may_start_work() {

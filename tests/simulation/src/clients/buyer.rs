@@ -94,7 +94,7 @@ impl Buyer {
         let result = if scope.is_none() {
             match self.send_with_reads(product, &build_op(quantity)).await {
                 ClientResult::Answered(result) => result,
-                // Without an idempotency key, the buyer cannot retry safely or learn the outcome.
+                // Give up: without an idempotency key, the buyer cannot retry safely or learn the outcome.
                 _ => return None,
             }
         } else if rng.percent_chance(15) {

@@ -1,5 +1,5 @@
-//! A simulated client that sends requests to random nodes. It retries until the result is definite, which
-//! means that a node executed or refused the request.
+//! A simulated client that sends requests to random nodes. It retries until a node answers that it has
+//! executed or refused the request.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -48,7 +48,7 @@ pub(crate) struct ClientEnv {
     pub(crate) catalog: SimCatalog,
     /// Empty in runs without queues, waitlists and lottery draws.
     pub(crate) waiting_list_sales: Vec<Rc<WaitingListSale>>,
-    /// Empty in the runs without lanes.
+    /// Empty in runs in which no product's stock is split into lanes.
     pub(crate) lane_sales: Vec<Rc<LaneSale>>,
     pub(crate) layout: Rc<RefCell<ClusterLayout>>,
     pub(crate) shard_count: u16,
@@ -94,8 +94,8 @@ impl SimClient {
     }
 
     /// Builds the request for `op`. Sometimes misdirects a reservation request to the shard of lane 0, as a
-    /// gateway does when it has not cached the product. Ids contain their shard, so they are rewritten too.
-    /// The node must then forward the request to `shard` and restore the reservation and order ids.
+    /// gateway does when it has not cached the product. The reservation and order ids encode a shard, so they
+    /// are rewritten to match. The node must then forward the request to `shard` and restore both ids.
     fn build_request(&self, shard: ShardId, mut op: ShardOp) -> ClientRequest {
         let reserve = match &mut op {
             ShardOp::Command(Command::Reserve(reserve), _) => reserve,
@@ -132,7 +132,7 @@ impl SimClient {
         output.take().filter(|_| matches!(result, ClientResult::Answered(_)))
     }
 
-    /// Sends the operation from `make_op` until the result is definite. Returns `None` after [`SENDS_MAX`]
+    /// Sends the operation from `make_op` until it is executed or refused. Returns `None` after [`SENDS_MAX`]
     /// tries.
     pub(super) async fn send_with_retry(
         &self,
@@ -226,7 +226,7 @@ pub(super) fn into_reservation(result: CommandResult) -> Option<Box<ReservationV
     }
 }
 
-/// Queries `shard` through `node` until the result is definite or the node leaves the cluster.
+/// Queries `shard` through `node` until the query is executed or refused, or the node leaves the cluster.
 pub(super) async fn probe_shard(env: &ClientEnv, node: u64, shard: ShardId) {
     let query = ShardOp::Query(Query::Product("nothing.here".parse().expect("valid product id")));
     while !env.layout.borrow().leaving_nodes.contains(&node)

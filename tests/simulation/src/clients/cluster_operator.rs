@@ -176,8 +176,8 @@ impl ClusterOperator {
     fn start_leaving(&self, node: u64) {
         let (env, mut layout) = (&self.client.env, self.layout());
         layout.leaving_nodes.insert(node);
-        // Bootstrapping a shard and upgrading its state machine both need every node, so no node may fail
-        // permanently until all shards run the newest version.
+        // No node may fail permanently until all shards run the newest state machine version. Before that, a
+        // shard still has to be bootstrapped or upgraded, and both need every node.
         let are_all_shards_upgraded = env
             .checker
             .borrow()

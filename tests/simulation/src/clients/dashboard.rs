@@ -27,7 +27,7 @@ pub(super) async fn run(client: SimClient, provider: Rc<SimProvider>) {
     }
 }
 
-/// Captures or cancels a payment that the cluster is still working on.
+/// Captures or cancels a payment that still awaits its capture or 3-D Secure authentication.
 fn change_authorization(
     rng: &SimRng,
     provider: &SimProvider,
@@ -67,8 +67,8 @@ fn refund_or_dispute(client: &SimClient, intents: &[AuditedIntent]) -> Option<Pr
             let amount = random_part_of(rng, intent.captured - intent.refunded);
             Some(("/v1/refunds".to_owned(), format!("payment_intent={}&amount={amount}", intent.id)))
         }
-        // Dispute only payments that have an order. The cluster must refund any other payment, and a dispute
-        // would prevent the refund.
+        // Dispute only payments that have an order. The cluster must refund a captured payment that has no
+        // order, and a dispute would prevent that refund.
         5..=6 if has_order(client, intent) => {
             let path = format!("/_simulator/payment_intents/{}/dispute", intent.id);
             Some((path, format!("inquiry={}", rng.percent_chance(30))))

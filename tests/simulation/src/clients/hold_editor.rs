@@ -26,7 +26,8 @@ pub(super) async fn edit_hold(client: &SimClient, hold: &ReservationView) -> Res
         let result = client.submit(shard, command.clone(), Some(scope.clone())).await;
         let Some(edited) = result.and_then(into_reservation) else { continue };
         latest = *edited;
-        // A retry of the first edit must return its original response and must not undo the second edit.
+        // After the second edit, retry the first. The retry must return the first edit's original response
+        // and must not undo the second edit.
         if let Some((command, scope)) = first_request.replace((command, scope)) {
             client.submit(shard, command, Some(scope)).await;
         }
@@ -51,7 +52,8 @@ fn random_edit(rng: &SimRng, hold: &ReservationView) -> EditReservation {
     }
 }
 
-/// Returns random extra charges. The discount can push the total below the provider's minimum or below zero.
+/// Returns random extra charges. The discount can push the total below the payment provider's minimum, or
+/// even below zero.
 fn random_charges(rng: &SimRng) -> Vec<ChargeLine> {
     let lines = [(ChargeKind::Shipping, 495), (ChargeKind::Tax, 19), (ChargeKind::Discount, -160)];
     lines

@@ -20,8 +20,8 @@ use super::operator::operator_idempotency_scope;
 use crate::rng::SimRng;
 
 pub(super) const BUYERS_PER_SALE: u64 = 8;
-/// Maximum attempts to reduce a product's stock. The HTTP gateway has the same limit. Each attempt first
-/// moves the units to lane 0, and fails if buyers reserve them before they are removed.
+/// Maximum attempts to reduce a product's stock, as in the HTTP gateway. Each attempt moves the surplus units
+/// to lane 0 and then removes them. It fails if buyers reserve those units between the two steps.
 const GATHER_ATTEMPTS_MAX: u32 = 8;
 /// The most units that [`sell_remainder`] reserves. Every product's per-buyer limit allows this many.
 const REMAINDER_UNITS: u32 = 2;
@@ -34,13 +34,13 @@ pub(crate) struct LaneSale {
 }
 
 impl LaneSale {
-    /// Generates a product that sells out, and sometimes a second product with more stock. `shard_count` must be
-    /// at least two.
+    /// Generates a product that sells out, and sometimes a second product with more stock. `shard_count` must
+    /// be at least two.
     pub(crate) fn random(rng: &SimRng, shard_count: u16, has_provider: bool) -> Vec<Rc<LaneSale>> {
         let stocks = [1..=8, 10..=60].into_iter().take(if rng.percent_chance(40) { 2 } else { 1 });
         let sales = stocks.enumerate().map(|(number, stock)| {
-            // A payment through the payment provider keeps its units reserved for a long time, so most of
-            // these products do not use the provider.
+            // Most of these products avoid the payment provider, because its payments keep units reserved for
+            // a long time.
             let has_provider = has_provider && rng.percent_chance(50);
             let mut product = random_product(&format!("split{number}.a"), rng, shard_count, has_provider);
             let terms = &mut product.put_command.terms;
@@ -93,8 +93,8 @@ pub(super) async fn run_operator(client: SimClient, sale: Rc<LaneSale>) {
     while client.may_start_work() && !sale.is_created.get() {
         round += 1;
         sale.is_created.set(save_product(&client, product, round, false).await);
-        // Skip `sync_lanes`, which would create the other lanes, as if the node had crashed at this point.
-        // The coordinator must then create them.
+        // The gateway would now call `Node::sync_lanes` to create the other lanes. Skip that call to simulate
+        // a crash, so that the coordinator has to create them.
         client.sleep_random_ms(200, 600).await;
     }
     while client.may_start_work() {

@@ -50,8 +50,8 @@ pub(super) async fn replay_events(client: SimClient) {
     }
 }
 
-/// Reads a random product, then edits its stock, pause state or details. The commands need version 2 of the
-/// shard's state machine.
+/// Reads a random product, then edits its stock, pause state or details. A shard accepts these edits only
+/// from state machine version 2 on.
 async fn edit_catalog(client: &SimClient, round: u64) {
     let (rng, target) = (&client.rng, client.rng.choose(&client.env.catalog.products));
     let product = || target.id.clone();

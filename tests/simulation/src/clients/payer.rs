@@ -27,7 +27,7 @@ const CARDS: [(&str, u64); 7] = [
 /// The cards whose charges cannot be refunded.
 const UNREFUNDABLE_CARDS: [&str; 2] = ["pm_card_refundFail", "pm_card_createDispute"];
 /// Maximum cards to try per reservation. It is one more than the engine's `PAYMENT_ATTEMPTS_MAX`, so that
-/// buyers reach that limit. The engine does not count an attempt whose request to the provider failed.
+/// buyers run into that limit.
 const CARDS_MAX: u64 = 4;
 /// Maximum number of polls for a payment's outcome.
 const POLLS_MAX: u32 = 30;
@@ -146,7 +146,7 @@ impl Payer<'_> {
             return self.authenticate(reservation, attempt, action).await;
         }
         if rng.percent_chance(50) {
-            // Authenticate before abandoning, so that the cluster may have an authorization to cancel.
+            // Authenticate first, which may authorize the payment. Abandoning must then cancel it.
             self.authenticate(reservation, attempt, action).await;
         }
         let abandon = AbandonPayment { reservation, buyer: Some(self.buyer.clone()) };

@@ -68,8 +68,8 @@ impl WebhookSender {
             self.event_count.set(self.event_count.get() + 1);
             self.send_event(&VerifiedEvent {
                 id: format!("evt_{}", self.event_count.get()).parse().expect("valid event id"),
-                // Half of the events name no account. In production, the account is unknown when several
-                // accounts share a webhook signing secret.
+                // Half of the events name no merchant account. This imitates production, where the account is
+                // unknown if several accounts share a webhook signing secret.
                 account: account.parse().ok().filter(|_| self.client.rng.percent_chance(50)),
                 intent: intent.id.parse().ok(),
                 refund: None,

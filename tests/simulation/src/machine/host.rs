@@ -79,8 +79,8 @@ impl MachineTiming {
 /// accident.
 const UPTIME_STEP_MS: u64 = 3_600_000;
 
-/// While this cell holds a fault, the next leader that commits a Raft joint membership crashes before it can
-/// send the final membership.
+/// A one-shot trigger for a crash. If the cell holds a fault, the next leader that commits a Raft joint
+/// membership crashes before it can send the final membership.
 pub(crate) type JointConsensusCrashTrigger = Rc<Cell<Option<FaultHandle>>>;
 
 /// The simulated host of one process.

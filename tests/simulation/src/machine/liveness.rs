@@ -1,7 +1,7 @@
 //! Tracks whether a simulated process has crashed. Its tasks may keep running after the crash, but they can
 //! no longer affect the disk or other machines.
 //!
-//! A process is observable only through its effects: disk operations, network segments and responses. Crashes
+//! A process is observable only through its effects: disk operations, network messages and responses. Crashes
 //! anywhere between two consecutive effects look the same, so the simulation only needs to crash a process
 //! just before an effect.
 

@@ -199,8 +199,7 @@ async fn run_services(
     .await;
 }
 
-/// A stub that returns no reservation or order lists. The real implementation belongs to the server, and no
-/// simulated client reads these lists.
+/// A stub that lists no reservations or orders. A stub is enough, because no simulated client lists them.
 struct StubLocalLists;
 
 impl LocalLists for StubLocalLists {

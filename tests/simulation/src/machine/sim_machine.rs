@@ -20,8 +20,8 @@ use crate::fault_stats::FaultHandle;
 use crate::network::{Dialer, SimNetwork};
 use crate::payment_provider::SimProvider;
 
-/// Number of lottery entries whose result (won or lost) one Raft command decides. It is low so that even a
-/// small lottery takes several commands and a fault can interrupt it.
+/// Number of lottery entries that one Raft command marks as won or lost. The number is low so that even a
+/// small lottery takes several commands, and a fault can interrupt the lottery.
 const DRAW_ENTRIES_PER_COMMAND: usize = 2;
 
 /// How a process crashes.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::pipe::Pipe;
 
-/// A pair of pipes between two nodes.
+/// A simulated TCP connection between two nodes, with one pipe (byte stream) for each direction.
 #[derive(Debug)]
 pub(super) struct SimConnection {
     pub(super) pipes: [Arc<Pipe>; 2],

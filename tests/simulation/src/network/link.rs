@@ -45,8 +45,8 @@ impl Links {
         self.conditions(from, to).partition_fault.is_some()
     }
 
-    /// Records that the link's partition blocked traffic, so that the statistics count the fault as
-    /// effective.
+    /// Records that the link's partition blocked traffic. The simulation's statistics count which injected
+    /// faults had an effect.
     pub(crate) fn record_blocked(&self, from: u64, to: u64) {
         mark_effective(self.conditions(from, to).partition_fault.as_ref());
     }

@@ -30,8 +30,8 @@ struct PipeState {
     is_write_closed: bool,
     /// The reader was dropped.
     is_read_closed: bool,
-    /// When the pipe is reset, the data in flight is lost. If only the writer sees the reset, that data still
-    /// reaches the reader, but late.
+    /// A reset discards the data in flight. The exception is a reset that only the writer sees: the data then
+    /// still reaches the reader, but late.
     reset: ResetStatus,
     read_waker: Option<Waker>,
     write_waker: Option<Waker>,

@@ -13,9 +13,9 @@ use super::link::{LinkConditions, Links};
 use super::pipe::Pipe;
 use crate::rng::SimRng;
 
-/// Delays in milliseconds for a reset that one side of a connection sees first. In order: how long that
-/// side's data is held back, how late the data then arrives, and how much later the other side sees the
-/// reset.
+/// Delay ranges for a connection reset that one side sees before the other. First, that side's data is held
+/// back (`STALL_MS`). The data then arrives late (`DELIVERY_DELAY_MS`), and the other side sees the reset
+/// late (`NOTICE_DELAY_MS`).
 const STALL_MS: RangeInclusive<u64> = 0..=400;
 const DELIVERY_DELAY_MS: RangeInclusive<u64> = 0..=1_500;
 const NOTICE_DELAY_MS: RangeInclusive<u64> = 20..=1_000;

@@ -23,7 +23,8 @@ pub(crate) struct ProviderLinkConditions {
     pub(crate) loss_percent: u64,
     /// Minimum and maximum one-way latency in milliseconds.
     pub(crate) latency_range_ms: (u64, u64),
-    /// The injected fault that caused these conditions. It is marked as effective once it affects a message.
+    /// The injected fault that caused these conditions. The link marks the fault as effective when it affects
+    /// a message.
     pub(crate) fault: Option<FaultHandle>,
 }
 

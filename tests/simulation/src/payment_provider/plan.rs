@@ -13,15 +13,15 @@ pub(crate) struct ProviderPlan {
     pub(crate) payment_window_secs: u64,
     /// Percentage of events whose webhook is never delivered.
     pub(crate) webhook_loss_percent: u64,
-    /// Whether a simulated employee captures payments in Stripe's dashboard. Such a payment may get no order
-    /// and must then be refunded. If this is set, buyers therefore avoid the test cards whose refunds always
-    /// fail.
+    /// Whether a simulated employee captures payments in Stripe's dashboard. If so, buyers avoid the test
+    /// cards whose refunds always fail. A payment captured this way may get no order, and its refund must
+    /// then succeed.
     pub(crate) has_dashboard_captures: bool,
 }
 
 impl ProviderPlan {
-    /// Chooses a random plan. A run with a rolling upgrade (`is_upgrade`) gets no dashboard captures. They
-    /// can be partial, and the old state machine version (1) cannot record a partial capture.
+    /// Chooses a random plan. A run with a rolling upgrade (`is_upgrade`) gets no dashboard captures, because
+    /// such a capture can be partial and state machine version 1 cannot record a partial capture.
     pub(crate) fn random(rng: &SimRng, is_upgrade: bool) -> ProviderPlan {
         ProviderPlan {
             fault_script: random_fault_script(rng),

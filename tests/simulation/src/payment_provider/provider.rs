@@ -1,4 +1,4 @@
-//! Runs the payment provider (Stripe) simulator inside the deterministic simulation's process.
+//! Runs the Stripe simulator in-process, as the payment provider of the deterministic cluster simulation.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;

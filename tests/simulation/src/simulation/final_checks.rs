@@ -18,10 +18,11 @@ const RECOVERY_TIMEOUT_MS: u64 = 5_000;
 const CLIENTS_TIMEOUT_MS: u64 = 60_000;
 /// Time for a membership change that is in progress to finish.
 const CLUSTER_CHANGE_TIMEOUT_MS: u64 = 40_000;
-/// Time for stock lanes (the shards' shares of a product's stock) to finish transferring units and copying
-/// product edits. Exceeds the longest retry backoff of the background tasks that do this work.
+/// Time for stock lanes to finish transferring units and copying product edits. A lane is one shard's share
+/// of a product's stock. The timeout exceeds the longest retry backoff of that work.
 const LANES_TIMEOUT_MS: u64 = 10_000;
-/// Time for all unpaid reservations to end. Exceeds the longest hold duration plus the allowed expiry delay.
+/// Time for all holds (unpaid reservations) to end. It exceeds the longest hold duration plus the allowed
+/// expiry delay.
 const HOLDS_TIMEOUT_MS: u64 = 15_000;
 /// Time for a lottery draw to finish, and for every waiting buyer's turn to come and expire.
 const WAITING_LISTS_TIMEOUT_MS: u64 = 60_000;

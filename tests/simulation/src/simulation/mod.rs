@@ -1,5 +1,5 @@
-//! The top level of the simulation: steps machines, network, clients and faults together, one millisecond at
-//! a time.
+//! Runs a whole simulation. Machines, network, clients and faults advance together, one millisecond at a
+//! time.
 
 mod final_checks;
 mod nemesis;

@@ -15,7 +15,6 @@ use crate::rng::SimRng;
 
 const HOUR_MS: i64 = 3_600_000;
 
-/// The fault injector.
 pub(crate) struct Nemesis {
     rng: SimRng,
     next_fault_at: u64,
@@ -257,7 +256,8 @@ impl Nemesis {
                 let offset =
                     *self.rng.choose(&[-24 * HOUR_MS, -HOUR_MS, HOUR_MS, 24 * HOUR_MS, -30_000, 30_000, 0]);
                 // Skew only one node per run, because the cluster cannot detect two wrong clocks that agree.
-                // Skewing two nodes in turn is also unsafe: a time from the first may still be in flight.
+                // That could happen even if two nodes were skewed one after the other: a message with the
+                // first node's wrong time may still be in flight.
                 let node = *self.skewed_node.get_or_insert(node);
                 let timing = &sim.slot(node).machine.timing;
                 match offset {
@@ -279,7 +279,7 @@ impl Nemesis {
         }
     }
 
-    /// Tells the check that reservations expire on time to tolerate message delays of up to `millis`.
+    /// Makes the reservation expiry check tolerate message delays of up to `millis`.
     fn record_max_delay(&self, sim: &Simulation, millis: u64) {
         let max_delay = &mut sim.checker.borrow_mut().expiry.max_delay_ms;
         *max_delay = (*max_delay).max(millis);
@@ -322,8 +322,8 @@ impl Nemesis {
         slot.machine.crash(kind)
     }
 
-    /// Returns a random minority that includes `node`. With five or more nodes, a deposed leader can keep
-    /// followers on its side.
+    /// Returns a random minority that includes `node`. With five or more nodes it can have several members,
+    /// so that a partition can cut off a leader together with some of its followers.
     fn random_minority(&self, sim: &Simulation, node: u64) -> BTreeSet<u64> {
         let nodes = &sim.node_ids();
         let minority = (1..nodes.len() / 2).map(|_| *self.rng.choose(nodes)).chain([node]).collect();

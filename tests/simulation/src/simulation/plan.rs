@@ -19,7 +19,7 @@ use crate::rng::SimRng;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum FaultKind {
-    /// `kill -9` of a node between two steps.
+    /// `kill -9` of a node between two steps of the simulation.
     Kill,
     /// `kill -9` just before an upcoming write, sync or rename.
     KillBeforeDiskOp,
@@ -81,8 +81,8 @@ const CLUSTER_FAULTS: [FaultKind; 17] = [
     FaultKind::WallClockSkew,
 ];
 
-/// The faults for a cluster of one node. It has no network links. It also gets no clock skew, because after a
-/// restart its own wall clock is its only source of time.
+/// The faults for a cluster of one node. Network faults are omitted because the node has no peers. Clock skew
+/// is omitted because, after a restart, the node has no other source of time than its own wall clock.
 const SINGLE_NODE_FAULTS: [FaultKind; 9] = [
     FaultKind::Kill,
     FaultKind::KillBeforeDiskOp,
@@ -162,8 +162,8 @@ pub(crate) struct RunPlan {
 /// A second fault phase, in which the finished sale's orders move from memory to archive files.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ArchivePhase {
-    /// How long all nodes are down before this phase. The outage lets time pass, because reservations are
-    /// purged only after a day, and refunds through the payment provider are final only after thirty days.
+    /// How long all nodes are down before this phase, so that the orders become old enough to archive. An
+    /// order's reservation is purged only after a day, and a provider refund is final only after thirty days.
     pub(crate) outage: Duration,
     pub(crate) fault_phase_ms: u64,
 }
@@ -211,7 +211,7 @@ impl RunPlan {
             outage: if rng.percent_chance(30) { 32 * 24 * HOUR } else { 25 * HOUR },
             fault_phase_ms: rng.in_range(8_000..=12_000),
         });
-        // A single node has no other copy of a file.
+        // Damage files only if there are other nodes, because the repair needs another node's copy.
         if node_count > 1 && rng.percent_chance(if archive_phase.is_some() { 50 } else { 15 }) {
             faults.insert(FaultKind::FileDamage);
         }
@@ -240,7 +240,7 @@ impl RunPlan {
             has_waiting_list_sales: rng.percent_chance(WAITING_LIST_SALES_PERCENT),
         };
         if plan.has_waiting_list_sales {
-            // Keeps the total number of buyers, and so the cost of the run, about the same.
+            // These sales add their own buyers. Halving the others keeps the cost of the run about the same.
             plan.buyer_count /= 2;
         }
         plan

@@ -5,7 +5,7 @@ use clap::ValueEnum;
 
 use crate::rng::SimRng;
 
-/// Forces one kind of run. Without a focus, the random seed selects the kind.
+/// Forces a run to use the given scaling features. By default, the random seed selects them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum RunFocus {
     /// Every node holds every shard, the nodes stay the same, and no product has lanes

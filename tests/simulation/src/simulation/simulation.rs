@@ -124,8 +124,8 @@ impl Simulation {
     /// Builds the simulation for `seed`. If `is_verbose`, the timeline is printed during the run.
     pub(crate) fn new(seed: u64, node_count: u64, focus: Option<RunFocus>, is_verbose: bool) -> Simulation {
         let (rng, clock) = (SimRng::new(seed), SimClock::default());
-        // Waiting lists and cluster scaling get their own generators, so that their random choices do not
-        // change the rest of the run.
+        // Waiting lists and cluster scaling get their own random number generators, so that their choices do
+        // not change the rest of the run.
         let (waiting_list_rng, scale_rng) =
             (SimRng::new(seed).fork("access"), SimRng::new(seed).fork("scale"));
         let scale = ScalePlan::random(&scale_rng, node_count, focus);
@@ -341,8 +341,8 @@ impl Simulation {
         slot.machine.crash(kind);
         self.retired_slots.push(slot);
         self.layout.borrow_mut().remove(node);
-        // The check that reservations expire on time applies only during fault-free periods. Start a new
-        // period, because the node may have been a leader.
+        // The node may have been a leader, so its loss can delay the expiry of reservations. Expiry times are
+        // checked only during a fault-free period, so restart that period now.
         if let Some(healthy_since) = &mut self.checker.borrow_mut().expiry.healthy_since {
             *healthy_since = self.clock.now_ms();
         }

@@ -18,7 +18,7 @@ use super::simulation::Simulation;
 use crate::check::InvariantChecker;
 
 /// Time allowed for each replica to fetch the events and archive files that it lacks, and for the leader to
-/// rewrite archive files.
+/// rewrite archive files that contain outdated orders.
 const REPAIR_TIMEOUT_MS: u64 = 20_000;
 /// Interval between checks of the files on the nodes' disks.
 const DISK_CHECK_INTERVAL_MS: u64 = 50;
@@ -99,8 +99,8 @@ async fn check_journal(node: Arc<Node>, shard: ShardId, checker: SharedChecker) 
     Ok(())
 }
 
-/// Returns whether no archive file needs a rewrite, and every voter's disk has exactly the files in the
-/// shard's manifest (its replicated list of archive files).
+/// Returns whether every voter's disk has exactly the files in the shard's manifest (its replicated list of
+/// archive files). Returns `false` while a file still contains an order that was moved back to memory.
 fn do_disks_match_manifests(sim: &Simulation) -> bool {
     let checker = sim.checker.borrow();
     checker.reference_shards().all(|(shard, reference)| {
@@ -115,8 +115,8 @@ fn do_disks_match_manifests(sim: &Simulation) -> bool {
                         .iter()
                         .filter(|path| path.parent().is_some_and(|dir| dir.ends_with(&directory)));
                     let ids = paths.filter_map(|path| parse_file_name(path.file_name()?.to_str()?));
-                    // Ignore files written since the manifest last changed, because a later command may still
-                    // add them to it.
+                    // A file is written before a command adds it to the manifest, so ignore the files written
+                    // since the manifest last changed.
                     ids.filter(|id| id.version < manifest.generation()).collect::<BTreeSet<_>>() == listed
                 },
             )
@@ -162,8 +162,8 @@ async fn compare_orders(
             if erased.contains(order.buyer()) {
                 return Ok(Some(format!("erasure (I15): an archive file still has {order:?}")));
             }
-            // A request to erase a buyer may have taken effect although it reported failure. The files may
-            // then still contain that buyer, so redact the order before comparing it.
+            // `erased` lacks a buyer whose erasure reported failure but still took effect. The files may
+            // still contain that buyer, so redact the order before comparing it.
             state.erased_buyers().redact_order(file.id.number, &mut order);
             orders.push(order.view());
             refunds.extend(order.refund_views());

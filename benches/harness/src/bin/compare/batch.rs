@@ -3,8 +3,8 @@
 //!
 //! A few clients act as a merchant's backend. They send batches of reservation requests, each request for a
 //! new buyer, and check the status of every result. The Redis baseline is an HTTP server with the same
-//! endpoint. It runs a Redis reservation script once per request, in one pipeline per batch. Its response has
-//! the same shape and length as flashsale's.
+//! endpoint. For each batch, it sends Redis one pipeline that runs a script once per reservation request. The
+//! baseline's response has the same shape and length as flashsale's.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -20,7 +20,7 @@ use crate::setup::{CommonOptions, LoadSetup};
 /// The default batch size. A merchant's backend sends batches of this size if it gets 100,000 reservation
 /// requests per second and collects them for 2 ms.
 pub(crate) const DEFAULT_BATCH_SIZE: u16 = 200;
-/// The default number of clients that send batches: four for each node.
+/// The default number of clients that send batches: four for each of the cluster's three nodes.
 pub(crate) const DEFAULT_BATCH_CONNECTIONS: u16 = 12;
 const NON_BATCH_TARGET_NAME: &str = "single";
 

@@ -15,8 +15,8 @@ use rustix::process::{Pid, Signal, kill_process};
 
 /// The default number of nodes and of shards. Node `n`, counted from 0, is the preferred leader of shard `n`.
 pub(crate) const DEFAULT_NODE_COUNT: u16 = 3;
-/// Candidates for a cluster's first port. They are below the ephemeral range, where an outgoing connection
-/// could take a node's port while the node is stopped.
+/// Candidates for a cluster's first port. They avoid the ephemeral port range, because an outgoing connection
+/// could take a port in that range while its node is stopped.
 const FIRST_PORT_CANDIDATES: Range<u16> = 32_000..32_700;
 const CONFIG_FILE: &str = "cluster.toml";
 /// The configuration file of the spare node, which joins the cluster later. `CONFIG_FILE` omits the spare
@@ -116,8 +116,8 @@ impl Cluster {
         Cluster { binary, admin_token, topology, dir, first_port, running_nodes: Vec::new() }
     }
 
-    /// Returns the text of a configuration file that lists `nodes`. It writes `zone` and `role` only where
-    /// needed, so that the old release 0.1.0 can run the default topology.
+    /// Returns the text of a configuration file that lists `nodes`. Release 0.1.0 does not know `zone` and
+    /// `role`. They are written only where needed, so that this old release can run the default topology.
     fn render_config(&self, nodes: Range<u16>) -> String {
         let Topology { storage_node_count, shard_count, threads_per_node, heartbeat_ms, .. } = self.topology;
         let mut config = format!(
@@ -206,7 +206,7 @@ impl Cluster {
     /// Signals all nodes at once, and waits until they have exited.
     pub(crate) fn stop(&mut self, signal: Signal) {
         for (_, child) in &mut self.running_nodes {
-            // If the process has been reaped, its id may belong to another process by now.
+            // Skip a process that has exited, because its id may belong to another process by now.
             if child.try_wait().unwrap().is_none() {
                 kill_process(Pid::from_child(child), signal).unwrap();
             }

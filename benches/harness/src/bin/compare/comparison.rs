@@ -77,8 +77,8 @@ impl Comparison {
         })
     }
 
-    /// Reports all targets under `title`, with their ratios to `baselines`. If the `--against` option named a
-    /// second flashsale build, that build is also a baseline.
+    /// Reports all targets under `title`, with their ratios to `baselines`. The command-line option
+    /// `--against` can name a second flashsale build, which is then a baseline too.
     pub(crate) fn report(
         &self,
         title: &str,

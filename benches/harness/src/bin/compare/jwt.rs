@@ -1,8 +1,9 @@
 //! Measures how much CPU time JWT authentication adds to a refused reservation request, when the node has
 //! verified the same token before.
 //!
-//! The benchmark compares two sold-out clusters. One identifies buyers by ES256 tokens, and the other by the
-//! `Buyer-Id` header alone. Each client is one buyer, who retries with new idempotency keys.
+//! The benchmark compares two clusters that are sold out and so refuse every request. One identifies buyers
+//! by ES256 tokens, and the other by the `Buyer-Id` header alone. Each client is one buyer, who retries with
+//! new idempotency keys.
 
 use std::path::Path;
 

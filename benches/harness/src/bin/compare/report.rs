@@ -11,8 +11,9 @@ pub(crate) struct Report {
     pub(crate) rows: Vec<RatioRow>,
 }
 
-/// A comparison of one measurement with its baseline, printed as a row by the `compare table` command. `Text`
-/// is `String` if the row was parsed from JSON.
+/// The ratio of one measurement to its baseline. The `compare table` command prints it as one row.
+///
+/// `Text` is `&'static str` in a row that a benchmark builds, and `String` in a row parsed from JSON.
 #[derive(Deserialize, Serialize)]
 pub(crate) struct RatioRow<Text = &'static str> {
     pub(crate) measurement: String,

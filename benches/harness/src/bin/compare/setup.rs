@@ -67,8 +67,8 @@ impl LoadSetup {
         }
     }
 
-    /// Starts a cluster with additional `settings`. If the load expects its reservations to succeed, adds
-    /// enough stock to the product that it reserves (`sample`).
+    /// Starts a cluster with additional `settings`. The load reserves a product named `sample`. If those
+    /// reservations are expected to succeed, this also adds enough stock to that product.
     pub(crate) fn start_cluster(&self, binary: &Path, settings: &[(&str, &str)]) -> RunningServer {
         let mut settings = settings.to_vec();
         if self.has_limits {

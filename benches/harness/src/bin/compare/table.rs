@@ -15,7 +15,7 @@ use serde_json::json;
 use crate::report::RatioRow;
 
 /// The scenarios and their arguments. With these arguments, a full run takes about eight minutes on two
-/// cores. The `restart` scenario needs extra time to fill its clusters with orders first.
+/// cores, plus the time that the `restart` scenario needs to fill its clusters with orders.
 const SCENARIOS: [(&str, &str); 8] = [
     ("attempts", "--rounds 21 --seconds 0.5"),
     ("holds", "--rounds 11 --seconds 1 --no-postgres"),

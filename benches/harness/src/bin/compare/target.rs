@@ -10,7 +10,7 @@ use harness::{
 };
 use serde_json::{Value, json};
 
-/// After the warm-up, short runs repeat until one returns only the expected status. This limits their number.
+/// Maximum number of short runs at the end of the warm-up. They repeat until one gets no unexpected status.
 const SETTLE_RUNS_MAX: usize = 20;
 const SETTLE_RUN_DURATION: Duration = Duration::from_millis(100);
 
@@ -97,8 +97,8 @@ impl ServerUnderTest {
         for (before, after) in before.iter().zip(after) {
             let mut process_micros = 0.0;
             for (group, nanos) in after {
-                // When a thread exits, its CPU time is counted under the catch-all group "rest". A group's
-                // time can therefore decrease, so subtract as floats.
+                // Subtract as floats, because the difference can be negative. When a thread exits, its CPU
+                // time moves from its own thread group to the catch-all group "rest".
                 let before = before.get(group).copied().unwrap_or(0);
                 let micros = (nanos as f64 - before as f64) / 1e3 / request_count;
                 process_micros += micros;

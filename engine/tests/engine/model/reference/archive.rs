@@ -16,7 +16,7 @@ const STALE_ARCHIVE_REFUSAL: Refusal = Refusal::Conflict(ConflictState::ArchiveC
 #[derive(Default)]
 pub(crate) struct Archive {
     pub(crate) generation: u64,
-    /// The current version of each file, by number. A file without orders is not listed.
+    /// The current version of each archive file, by file number. A file without orders is not listed.
     pub(crate) files: BTreeMap<u64, ArchiveFileId>,
     /// The orders by file number and position.
     pub(crate) orders: BTreeMap<(u64, u16), ArchivedRecord>,
@@ -29,8 +29,9 @@ pub(crate) struct ArchivedRecord {
     pub(crate) order: Order,
     pub(crate) refunds: Vec<(RefundId, Refund)>,
     pub(crate) view: OrderView,
-    /// Whether the order counts against the per-buyer limits of its product group. This is decided when the
-    /// order is archived: it counts if a product in the group has such a limit or can still be given one.
+    /// Whether the order counts against its product group's per-buyer limit. This is decided when the order
+    /// is archived. It counts if any product in the group has such a limit, or is not archived and so may get
+    /// one.
     pub(crate) counts_in_group: bool,
 }
 

@@ -215,8 +215,8 @@ impl ModelShard {
         }
     }
 
-    /// Replaces the result with the reservation's whole view, if the reservation was edited and is still held
-    /// or being paid.
+    /// If the command's reservation was edited and is still held or being paid, replaces the result with a
+    /// full view of that reservation.
     fn with_edited_view(&self, done: CommandSuccess) -> CommandSuccess {
         let is_live_and_edited =
             |id: &ReservationId| self.reservations[id].is_edited && self.reservations[id].status.is_live();

@@ -108,9 +108,9 @@ impl ModelShard {
         self.reservations.get(&id).filter(|reservation| buyer.is_none_or(|buyer| *buyer == reservation.buyer))
     }
 
-    /// Checks that the shop may collect the payment itself (an external payment). Refuses if a payment
-    /// through the provider was already attempted, or if the reservation is `Held` and its product must be
-    /// paid through the provider.
+    /// Checks that the merchant may collect the payment itself (an external payment). Refuses if a payment
+    /// through the payment provider was already attempted, or if the reservation is `Held` and its product
+    /// must be paid through the provider.
     fn check_external_payment(&self, reservation: &Reservation, refusals: &mut Refusals) {
         if !reservation.status.is_live() {
             return;

@@ -1,5 +1,5 @@
-//! Idempotency records in the simple model of a shard that tests compare the engine with. For one day, a
-//! retry with the same idempotency key gets the recorded result.
+//! Idempotency records in the reference model, a simple shard implementation that tests compare with the real
+//! one. For one day, a retry with the same idempotency key gets the recorded result.
 
 use engine::{AccountName, BuyerId, Command, CommandSuccess, IdempotencyScope, ShardResponse};
 
@@ -19,8 +19,8 @@ impl ModelShard {
         buyer.is_erased() || records.count() < IDEMPOTENCY_KEYS_PER_BUYER
     }
 
-    /// Records a result under its idempotency key, unless the buyer has reached the key limit. That case
-    /// occurs because commands that end or confirm a reservation still execute at the limit.
+    /// Records a result under its idempotency key. If the buyer has reached the key limit, commands that end
+    /// or confirm a reservation still execute, but their results are not recorded.
     pub(crate) fn record_result(
         &mut self,
         scope: &IdempotencyScope,

@@ -25,7 +25,7 @@ pub(crate) struct ModelShard {
     pub(crate) provider_cursors: BTreeMap<AccountName, UnixMillis>,
     /// Opaque bytes that the shard stores on behalf of the server, which updates them by compare-and-set.
     pub(crate) cas_value: CasRegister,
-    /// The queues, waitlists and draws (lotteries).
+    /// The queues, waitlists and lottery draws.
     pub(crate) waiting_lists: WaitingLists,
     /// The events that the real engine emitted for the current batch of commands. The model copies from them
     /// only the ids that it cannot predict. These are the ids of refunds made directly at the payment
@@ -74,7 +74,7 @@ impl ModelShard {
         held.chain(sold.map(Order::kept_units)).map(u64::from).sum()
     }
 
-    /// Returns a buyer's live reservations of the products that `includes` accepts.
+    /// Returns a buyer's reservations that still hold units of the products that `includes` accepts.
     pub(crate) fn live_reservations(
         &self,
         buyer: &BuyerId,
@@ -104,8 +104,8 @@ impl ModelShard {
 
     pub(crate) fn order_status(&self, id: OrderId) -> OrderStatus {
         let (order, refunded) = (&self.orders[&id], self.refunded_amount(id));
-        // A free order stays refunded once any of its refunds has succeeded. A bank can make a refund fail
-        // later by sending the money back, but a free order has no money to send back.
+        // A free order's refunded amount is always 0, so the order counts as refunded once any of its refunds
+        // has succeeded. This is permanent, because a bank cannot later reject a refund that moved no money.
         let mut succeeded = self.refunds.values().filter(|refund| refund.order == id && refund.has_succeeded);
         let was_free_and_refunded = order.price.amount == 0 && succeeded.next().is_some();
         match refunded {

@@ -202,8 +202,9 @@ impl ModelShard {
         refusals.add_if(!exists, Refusal::NotFound);
     }
 
-    /// Records a webhook event, unless it is a duplicate. An event about a payment raises the event count of
-    /// that payment attempt, so that the provider is polled for the attempt's status.
+    /// Records a webhook event, unless it is a duplicate. An event about a payment increments that payment
+    /// attempt's `events_received`. The provider is polled for an attempt while that count exceeds
+    /// `events_polled`.
     pub(crate) fn apply_provider_event(&mut self, provider_event: &ProviderEvent) {
         if let Some(refund) = provider_event.refund {
             return self.apply_refund_event(refund, &provider_event.event);
@@ -221,9 +222,9 @@ impl ModelShard {
         reservation.attempts[matching_index.unwrap_or(last)].events_received += 1;
     }
 
-    /// Records a webhook event about a refund. A new event also requests that the order's payment be read
-    /// again from the provider, in two cases: the provider refused the refund, or the payment may have
-    /// changed at the provider.
+    /// Records a webhook event about a refund. Unless the event is a duplicate, also schedules a new read of
+    /// the order's payment from the provider in two cases: the provider refused the refund, or someone may
+    /// have changed the payment directly at the provider.
     fn apply_refund_event(&mut self, id: RefundId, event: &ProviderEventId) {
         let refund = self.refunds.get_mut(&id).expect("existence was checked earlier");
         let (order_id, order) = (refund.order, &self.orders[&refund.order]);

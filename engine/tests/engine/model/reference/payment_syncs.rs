@@ -92,8 +92,8 @@ impl ModelShard {
         let order = self.order_mut(payment.order);
         order.paid_amount = payment.captured_amount.min(order.price.amount);
         order.syncs_covered = report.last_seen_event.min(order.syncs_requested);
-        // Request another sync, because a sync that is still under way may have started before the refund
-        // failed.
+        // If this report shows a new refund failure while another sync is pending, request one more. The
+        // pending sync may have read the provider before the refund failed.
         order.syncs_requested += u64::from(has_new_failure && order.syncs_covered < order.syncs_requested);
         for dispute in &payment.disputes {
             match order.disputes.iter_mut().find(|recorded| recorded.id == dispute.id) {
@@ -114,9 +114,9 @@ impl ModelShard {
             recorded.map(|(&id, refund)| (Some(id), refund.clone())).collect();
         for observed in &payment.refunds {
             let has_provider_id = |refund: &Refund| refund.provider_id.as_ref() == Some(&observed.id);
-            // If the sync started after the latest sync request, it is newer than any recorded refund
-            // failure. If it shows this provider refund as not failed, the recorded failure belongs to a
-            // different refund request, so remove the provider's id from the failed refund.
+            // Undo a wrong link between a failed refund and this provider refund. A sync that started after
+            // the latest sync request is newer than any recorded failure. If such a sync shows the provider
+            // refund as not failed, then the failure belonged to a different refund request.
             if covers_all_requests && observed.status != RefundStatus::Failed {
                 let own =
                     refunds.iter_mut().map(|(_, refund)| refund).filter(|refund| !refund.is_made_at_provider);
@@ -142,8 +142,9 @@ impl ModelShard {
         refunds
     }
 
-    /// Returns the id that the engine's events gave to a newly discovered refund that was made directly at
-    /// the provider. Returns a default id if there is no such event.
+    /// Returns the id for a refund that was made directly at the provider and that a sync has just
+    /// discovered. The engine generates that id, so the model takes it from the engine's events. Returns a
+    /// default id if no event matches.
     fn discovered_refund_id(&self, refund: &Refund) -> RefundId {
         let mut new = self.engine_events.iter().filter_map(|payload| match payload {
             EventPayload::Refund(view) if !self.refunds.contains_key(&view.id) => Some(view),

@@ -1,5 +1,6 @@
-//! The reference model's state machine for a payment attempt: how each result from the payment provider
-//! changes the attempt's stage. It follows the table in `engine/src/shard/saga/mod.rs`.
+//! Defines how each result from the payment provider changes the stage of a payment attempt. This is part of
+//! the reference model, a simple implementation that tests compare the engine with. It follows the table in
+//! `engine/src/shard/saga/mod.rs`.
 
 use engine::saga::ProviderResult;
 use engine::view::PaymentError;
@@ -18,7 +19,7 @@ pub(crate) enum Transition {
     ToStage(PaymentStage),
     /// The id of the provider's payment intent is recorded.
     Created(IntentId),
-    /// The attempt fails. If the reservation is waiting for this attempt, it returns to `held` or expires.
+    /// The attempt fails. A reservation that is waiting for this attempt returns to `held` or expires.
     Fail(PaymentStage, Option<PaymentError>),
     /// The order is created. If that is impossible, the payment is undone.
     CreateOrder(PaymentStage),
@@ -27,7 +28,8 @@ pub(crate) enum Transition {
     TimedOut,
     /// The capture failed, so the order is cancelled.
     CaptureFailed(PaymentStage, DeclineCode),
-    /// The id of the compensating refund is recorded. That refund returns a charge that has no order.
+    /// The id of the compensating refund is recorded. That refund repays a buyer who was charged but got no
+    /// order.
     CompensationCreated(ProviderRefundId),
     Compensated,
     /// The compensating refund failed, so a new refund is needed.

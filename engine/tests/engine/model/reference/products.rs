@@ -208,7 +208,7 @@ pub(crate) fn hold_ms_max(mode: PaymentMode) -> u64 {
     if mode == PaymentMode::External { 14 * DAY_MS } else { DAY_MS }
 }
 
-/// Returns the invalid fields. The field that a refusal must name comes first.
+/// Returns the invalid fields. The engine's refusal names only one field, which must be the first of these.
 fn invalid_fields(terms: &SaleTerms) -> Vec<InvalidField> {
     let (shortest, longest) = (DurationMillis(1_000), DurationMillis(hold_ms_max(terms.payment_mode)));
     let checks = [

@@ -1,5 +1,4 @@
-//! The records of the reference model that tests compare with the engine, and the durations behind their
-//! deadlines.
+//! The records and timeouts of the reference model, a simplified engine that tests compare with the real one.
 
 use engine::view::{CaptureStatus, Dispute, PaymentError, PaymentStatus, RefundStatus, ReservationStatus};
 use engine::{
@@ -16,8 +15,8 @@ pub(crate) const PAYMENT_GRACE_MS: u64 = 15 * 60_000;
 pub(crate) const PAYMENT_WINDOW_MS: u64 = 120_000;
 /// Extra time after a payment's deadline for one last check of whether the provider authorized the payment.
 const FINAL_CHECK_GRACE_MS: u64 = 30_000;
-/// How long a successful refund of a payment without an order is still polled. The buyer's bank can still
-/// reject the refund.
+/// A payment that took money without creating an order is refunded. This is how long that refund is still
+/// polled after it succeeds, because the buyer's bank can still reject it.
 pub(crate) const REFUND_RECHECK_PERIOD_MS: u64 = 30 * DAY_MS;
 
 pub(crate) fn add_millis(at: UnixMillis, millis: u64) -> UnixMillis {
@@ -68,14 +67,14 @@ pub(crate) struct Order {
     pub(crate) reference: Option<ShopReference>,
     pub(crate) sku: Option<Sku>,
     pub(crate) charges: Option<Vec<ChargeLine>>,
-    /// The total, or less after a partial capture.
+    /// The order's total price, or less after a partial capture.
     pub(crate) paid_amount: u64,
     /// The quantities of the order's returns.
     pub(crate) return_quantities: Vec<u32>,
     pub(crate) disputes: Vec<Dispute>,
     /// The number of requests to read the order's payment from the payment provider.
     pub(crate) syncs_requested: u64,
-    /// How many of those requests had been made before the last reported read.
+    /// How many of those requests a completed read has answered.
     pub(crate) syncs_covered: u64,
     pub(crate) recent_event_ids: Vec<ProviderEventId>,
     pub(crate) payment: OrderPayment,
@@ -114,6 +113,7 @@ impl Order {
 #[derive(Clone, Debug)]
 pub(crate) struct Refund {
     pub(crate) order: OrderId,
+    /// Whether the refund was made directly at the payment provider, for example in its dashboard.
     pub(crate) is_made_at_provider: bool,
     /// For a refund of an order's whole remaining amount, the amount first requested. The provider may report
     /// that less remains, which reduces `amount`.
@@ -121,7 +121,7 @@ pub(crate) struct Refund {
     pub(crate) recent_event_ids: Vec<ProviderEventId>,
     /// The number of webhook events received from the payment provider about this refund.
     pub(crate) events_received: u64,
-    /// How many of those events had arrived before the last reported poll of the refund.
+    /// How many of those events have been handled by polling the provider for the refund.
     pub(crate) events_polled: u64,
     pub(crate) amount: u64,
     pub(crate) restock: bool,
@@ -221,7 +221,7 @@ pub(crate) struct PaymentAttempt {
     pub(crate) compensated_at: UnixMillis,
     /// The number of webhook events received from the payment provider about this attempt.
     pub(crate) events_received: u64,
-    /// How many of those events had arrived before the last reported poll of the payment.
+    /// How many of those events have been handled by polling the provider for the payment.
     pub(crate) events_polled: u64,
 }
 

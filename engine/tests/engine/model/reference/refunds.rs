@@ -141,8 +141,8 @@ impl ModelShard {
         command.amount.unwrap_or(self.refundable_amount(command.order))
     }
 
-    /// Returns whether the order is cancelled, or fully covered by succeeded and pending refunds. A free
-    /// order can be refunded once.
+    /// Returns whether the order is cancelled, or fully covered by succeeded and pending refunds. An order
+    /// with a price of zero counts as covered only after its first refund.
     fn has_nothing_to_refund(&self, id: OrderId) -> bool {
         let is_final = matches!(self.order_status(id), OrderStatus::Refunded | OrderStatus::Cancelled);
         is_final || (self.orders[&id].price.amount > 0 && self.refundable_amount(id) == 0)

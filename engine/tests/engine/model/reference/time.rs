@@ -20,7 +20,7 @@ impl ModelShard {
         }
     }
 
-    /// Returns the earliest hold or payment timeout and its reservation.
+    /// Returns the earliest deadline of any reservation or its payment, and the id of that reservation.
     pub(crate) fn next_timeout(&self) -> Option<(UnixMillis, ReservationId)> {
         self.reservations.iter().filter_map(|(&id, reservation)| Some((reservation.deadline()?, id))).min()
     }

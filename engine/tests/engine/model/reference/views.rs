@@ -1,6 +1,7 @@
-//! Builds the views that the reference model expects the engine to return to clients. The model always
-//! reports `Stock::version` as 0, because the documentation promises no exact value, only that the version
-//! increases.
+//! Builds the views that the reference model expects the engine to return to clients.
+//!
+//! The model always reports `Stock::version` as 0. The API promises only that the version increases, so there
+//! is no exact value to expect.
 
 use engine::view::{
     CaptureStatus, OrderView, PaymentView, ProductView, RefundView, ReservationStatus, ReservationView,

@@ -46,7 +46,8 @@ fn each_algorithm_authenticates_buyer() {
     }
 }
 
-/// PyJWT 2.15 signed the tokens in `keys/pyjwt.txt` with the keys that these tests use.
+/// Checks compatibility with another JWT library: PyJWT 2.15 signed the tokens in `keys/pyjwt.txt` with the
+/// test keys.
 #[test]
 fn pyjwt_tokens_are_accepted() {
     for line in include_str!("keys/pyjwt.txt").lines() {

@@ -32,6 +32,7 @@ pub(super) fn authorize(
     intent.action = None;
     intent.failure = None;
     if let Some(OutcomeOverride::AuthorizationExpiry(seconds)) = txn.context.outcome_override {
+        // `hold_seconds` is the time for which the uncaptured authorization stays valid.
         intent.hold_seconds = Some(seconds);
     }
     if let Some(OutcomeOverride::Decline(decline)) = txn.context.outcome_override {

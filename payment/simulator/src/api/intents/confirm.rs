@@ -33,8 +33,8 @@ pub(in crate::api) fn confirm(id: String, mut fields: FormFields) -> Result<Oper
     }))
 }
 
-/// Checks that the intent can be confirmed, fills in the missing fields of `confirmation` from its
-/// ConfirmationToken, and returns the card to charge.
+/// Checks that the intent can be confirmed, and returns the card to charge. If `confirmation` names a Stripe
+/// ConfirmationToken, also copies the token's values into the unset fields of `confirmation`.
 pub(super) fn check_confirmable(
     txn: &Transaction<'_>,
     intent: &Intent,

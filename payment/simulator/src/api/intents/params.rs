@@ -210,7 +210,7 @@ pub(super) fn find_card(
         card.ok_or_else(|| ApiError::resource_missing(400, "PaymentMethod", method, "payment_method"))?;
     let owner = txn.store.payment_methods.get(method).and_then(|stored| stored.customer.as_deref());
     match (owner, customer) {
-        // Stripe names the parameter `source` here, although the request has no such parameter.
+        // The error blames a `source` parameter that the request does not have, because Stripe's error does.
         (Some(owner), None) => Err(ApiError::invalid_request(format!(
             "The `payment_method` parameter supplied {method} belongs to the Customer {owner}. Please include the \
              Customer in the `customer` parameter on the PaymentIntent."

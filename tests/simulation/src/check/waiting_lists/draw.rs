@@ -35,7 +35,7 @@ impl DrawModel {
         self.pending_results.as_ref().is_some_and(VecDeque::is_empty)
     }
 
-    /// Checks that entries can be added and withdrawn.
+    /// Checks that the draw is open at `now`. Buyers may enter or withdraw only while it is open.
     pub(super) fn check_open(&self, now: UnixMillis) -> Result<(), String> {
         let is_open = self.settings.opens_at <= Some(now) && now < self.settings.closes_at;
         if is_open { Ok(()) } else { Err(format!("an entry changed at {now:?}: {:?}", self.settings)) }

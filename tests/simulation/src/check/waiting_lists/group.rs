@@ -70,7 +70,7 @@ impl GroupModel {
         self.waitlists.keys().filter_map(|id| shard.product(id))
     }
 
-    /// Applies a command that succeeded. `state` is the shard after the command.
+    /// Applies a command that succeeded. `shard` has already executed it.
     pub(super) fn on_command(
         &mut self,
         command: &WaitingListCommand,
@@ -188,8 +188,8 @@ impl GroupModel {
             let queue = shard.group_waiting_lists(&self.id).ok().and_then(|view| view.queue);
             queue.is_some_and(|queue| queue.state == QueueState::SoldOut)
         };
-        // The comparison includes equality, because all buyers who joined before the queue opened have the
-        // same rank.
+        // An equal rank counts as later, because the model does not know the random order of the buyers who
+        // joined before the queue opened. It gives them all the same rank.
         let has_later_buyer = |rank| {
             self.waitlists
                 .get(product)
@@ -207,8 +207,8 @@ impl GroupModel {
     }
 
     /// Checks an event that admits a buyer from the queue, offers units to a waitlisted buyer, or decides a
-    /// draw entry. Returns the name of the coverage counter to increment. `available` is the number of
-    /// available units before the event.
+    /// draw entry. Returns the name of the case that occurred, for test coverage statistics. `available` is
+    /// the number of available units before the event.
     pub(super) fn on_waiting_list_event(
         &mut self,
         WaitingListEvent { list, buyer, entry: view }: &WaitingListEvent,
@@ -280,7 +280,7 @@ impl GroupModel {
         }
     }
 
-    /// Closes the draw and ends admissions when they are due. Returns the coverage counters to increment.
+    /// Closes the draw and ends admissions when they are due. Returns the names of the cases that occurred.
     pub(super) fn on_time_advanced(&mut self, shard: &Shard) -> Vec<&'static str> {
         let (now, products) = (shard.now(), || self.waitlists.keys().filter_map(|id| shard.product(id)));
         if let Some(draw) = self.draw.as_mut().filter(|draw| draw.settings.closes_at <= now) {

@@ -1,6 +1,6 @@
-//! Records the state of the waiting lists (queues, waitlists and lottery draws) at each log index. It covers
-//! each buyer's entries and each product group's settings. The linearizability check compares the clients'
-//! results with this history.
+//! Records the state of the waiting lists (queues, waitlists and lottery draws) at each Raft log index. The
+//! history covers each buyer's places in the lists and each product group's settings. The linearizability
+//! check compares the clients' results with this history.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ pub(crate) struct WaitingListHistory {
 }
 
 impl WaitingListHistory {
-    /// Includes the buyer's entry in later calls of [`WaitingListHistory::record`].
+    /// Makes later calls of [`WaitingListHistory::record`] also record the buyer's place in `list`.
     pub(super) fn track(&mut self, list: &WaitingListName, buyer: &BuyerId) {
         if self.entry_history(list, buyer).is_none() {
             let mut versions = ValueHistory::default();
@@ -60,9 +60,9 @@ impl WaitingListHistory {
         self.entries.iter().find(|entry| (&entry.1, &entry.0) == (buyer, list)).map(|entry| &entry.2)
     }
 
-    /// Returns the first log index in `from..=to` at which the operation could have produced its result, or
-    /// `Some(None)` if there is none. Returns `None` if the result does not depend on a waiting list or is
-    /// not checked.
+    /// Finds the first log index in `from..=to` at which the operation could have produced its result.
+    /// Returns `Some(None)` if no index fits. Returns `None` if this history cannot check the result, for
+    /// example because the result does not depend on a waiting list.
     pub(in crate::check) fn first_match(&self, record: &OpRecord, from: u64, to: u64) -> Option<Option<u64>> {
         let find = |list: &WaitingListName, buyer, predicate: &dyn Fn(&Option<EntryView>) -> bool| {
             Some(match self.entry_history(list, buyer) {
@@ -129,7 +129,8 @@ fn without_queue(entry: EntryView) -> EntryView {
     EntryView { queue: None, ..entry }
 }
 
-/// Clears the queue's `mean_slot_duration` before views are compared, because it changes with every batch.
+/// Clears the queue's `mean_slot_duration`, so that comparisons ignore it. That value changes with every
+/// batch of commands.
 fn without_mean_slot_duration(mut view: WaitingListsView) -> WaitingListsView {
     view.queue.iter_mut().for_each(|queue| queue.mean_slot_duration = DurationMillis(0));
     view

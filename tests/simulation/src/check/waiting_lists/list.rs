@@ -83,8 +83,8 @@ impl ListModel {
         self.entries_with_status(EntryStatus::Waiting)
     }
 
-    /// Sets the buyer's entry to `status`. Fails if the entry is not waiting, or if another waiting entry
-    /// should have been served first: one with a lower rank that needs at most `available` units.
+    /// Sets the buyer's entry to `status`. Fails if the entry is not waiting. Also fails if the buyer
+    /// overtakes a waiting entry that has a lower rank and needs at most `available` units.
     pub(super) fn serve(
         &mut self,
         buyer: &BuyerId,

@@ -1,10 +1,10 @@
 //! Checks the three kinds of waiting list: queues, waitlists and lottery draws. No buyer may lose a place or
 //! be overtaken, only buyers whose turn it is may get units, and each draw must happen only once.
 //!
-//! A model derives the expected lists from the commands in the Raft log and the events that they emit. It is
-//! compared with the shard after each command. [`WaitingListHistory`] checks the responses that clients
-//! received against the same log. Together they show that if one buyer's join was acknowledged before another
-//! buyer's join began, the first buyer is served first.
+//! A model derives the expected lists from the commands in the Raft log and the events that they emit. The
+//! model is compared with the shard after each command. [`WaitingListHistory`] checks the clients' responses
+//! against the same log. Together, the two checks show that a buyer whose join was acknowledged is served
+//! before any buyer who starts to join later.
 
 mod draw;
 mod group;

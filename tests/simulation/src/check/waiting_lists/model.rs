@@ -121,9 +121,9 @@ impl WaitingListModel {
         remaining_events: &[Event],
         state: &Shard,
     ) -> Result<(), String> {
-        // Within a step, the shard frees units only before it makes the first waitlist offer. The stock
-        // before this event is therefore the stock after the step, plus the units of this offer and all later
-        // offers.
+        // Compute the stock that was available before this event: the stock after the step, plus the units of
+        // this waitlist offer and all later ones. This is exact, because the shard frees no units after the
+        // first offer of a step.
         let available = event.entry.product_and_quantity.as_ref().map_or(0, |(product, _)| {
             let offers = waiting_list_events(remaining_events).filter(|later| later.list == event.list);
             let offered: u64 = offers
@@ -140,8 +140,8 @@ impl WaitingListModel {
         }
         let group = self.group(group_of_list(&event.list));
         let counter = group.on_waiting_list_event(event, available, state.now())?;
-        // An offer creates a reservation. If the product needs no payment, that reservation has already
-        // become an order.
+        // If the product needs no payment, the reservation of a waitlist offer is already paid, so record its
+        // end now. The call does nothing for a reservation that is still open.
         hold.iter().for_each(|hold| group.on_reservation_ended(hold));
         self.coverage_counter_names.push(counter);
         Ok(())

@@ -11,7 +11,7 @@ pub(super) struct QueueModel {
     pub(super) settings: QueueSettings,
     /// Each buyer's place in the queue.
     pub(super) places: ListModel,
-    /// Whether the buyers who joined before the opening have been put in random order.
+    /// Whether the buyers who joined before the queue opened have been put in random order.
     is_shuffled: bool,
     /// The buyers whom an operator has just admitted, and whose admission events have not been seen yet.
     pub(super) awaiting_admission_event: Vec<BuyerId>,
@@ -42,8 +42,7 @@ impl QueueModel {
         settings.paused = patch.paused.unwrap_or(settings.paused);
     }
 
-    /// Gives the buyer a place, unless they have one that has not expired. `arrival_number` gives the order of
-    /// arrival.
+    /// Gives the buyer a place, unless they have one that has not expired.
     pub(super) fn join(&mut self, buyer: &BuyerId, now: UnixMillis, arrival_number: u64) {
         if matches!(self.places.status_of(buyer), None | Some(EntryStatus::Expired)) {
             let rank = if self.is_before_opening(now) {
@@ -105,11 +104,10 @@ impl QueueModel {
         Ok(place.rank)
     }
 
-    /// Ends the expired admissions. For each, returns a label under which the simulation counts that outcome.
+    /// Ends the expired admissions. Returns a label for each outcome, for the simulation's statistics.
     ///
-    /// A place becomes `Done` if `is_done` is true for its buyer. Otherwise it returns to `Waiting` if
-    /// `awaits_stock` is true and the buyer was not admitted by an operator. All other places become
-    /// `Expired`.
+    /// A buyer who has reserved becomes `Done`. If the sale has not ended but no product is on sale now, the
+    /// other buyers return to `Waiting`, unless an operator admitted them. The rest become `Expired`.
     pub(super) fn expire_admissions(
         &mut self,
         now: UnixMillis,

@@ -67,8 +67,8 @@ impl SaleFixture {
         sale
     }
 
-    /// Returns a sale whose queue admits one buyer at a time. Ann joined before the opening and is admitted.
-    /// Bob and Cat joined later, and wait.
+    /// Returns a sale whose queue admits one buyer at a time. Ann joined before the sale opened and is
+    /// admitted. Bob and Cat joined later, and wait.
     fn with_queue() -> SaleFixture {
         let mut sale = SaleFixture::before_shuffle();
         sale.run(waiting_list_command(WaitingListCommand::Shuffle { queue: sale.queue_id(), seed: [3; 16] }));
@@ -134,7 +134,7 @@ impl SaleFixture {
     }
 }
 
-/// Returns `events` as if `buyer` had been served.
+/// Returns `events` with the buyer in each waiting list or reservation event replaced by `buyer`.
 fn with_buyer_replaced(mut events: Vec<Event>, buyer: &str) -> Vec<Event> {
     for event in &mut events {
         match &mut event.payload {

@@ -113,7 +113,8 @@ impl PurchaseAttempt<'_> {
         }
     }
 
-    /// Polls an entry while it waits. Returns `None` if the buyer gave up or has no entry.
+    /// Polls the buyer's entry while its status is `Waiting`. Returns `None` if the buyer gave up or has no
+    /// entry.
     async fn poll_while_waiting(
         &self,
         list: &WaitingListName,
@@ -122,7 +123,8 @@ impl PurchaseAttempt<'_> {
         let (rng, mut entry) = (&self.client.rng, entry?);
         while entry.status == EntryStatus::Waiting {
             // Sometimes stop polling the queue, so that the caller tries the waitlist. Do so more often when
-            // the queue's products are sold out, because only then does the waitlist accept a queued buyer.
+            // the queue's products are sold out, because the waitlist then accepts buyers who still wait in
+            // the queue.
             if let Some(queue) = &entry.queue
                 && rng.percent_chance(if queue.state == QueueState::SoldOut { 40 } else { 2 })
             {
@@ -142,7 +144,7 @@ impl PurchaseAttempt<'_> {
         Some(entry)
     }
 
-    /// Pays for, cancels or ignores the hold that the shard created for `entry`, if there is one.
+    /// Pays for, cancels or ignores the reservation that the shard created for `entry`, if there is one.
     async fn use_hold(&self, entry: &EntryView) {
         let Some(id) = entry.reservation.filter(|_| !self.client.rng.percent_chance(NO_SHOW_PERCENT)) else {
             return;

@@ -110,13 +110,13 @@ impl WaitingListOperator {
             (_, 10..16) => _ = self.set_mode(SaleMode::Open, rng.percent_chance(30)).await,
             (SaleModeKind::Open, _) => _ = self.start_sale(rng.percent_chance(70)).await,
             (SaleModeKind::Queue, 16..60) => self.change_queue_randomly().await,
-            // Once the beacon's signature is due, the operator could compute the result. The shard must then
-            // refuse to replace the draw.
+            // Try to replace the draw after the beacon's signature is due. The shard must refuse, because the
+            // operator could already know the winners.
             (SaleModeKind::Draw, 16..30) if draw.is_some_and(|draw| self.is_beacon_round_due(draw)) => {
                 self.start_sale(true).await;
             }
-            // The shard's leader also fetches the signature from a beacon relay. If the relay is slow, the
-            // operator and the leader may both submit it.
+            // Submit the signature unless the shard's leader can fetch it from a beacon relay without delay.
+            // If the relay is slow, the operator and the leader may both submit it.
             (SaleModeKind::Draw, _) if self.sale.beacon.relay_delay_ms != Some(0) => {
                 _ = self.submit_beacon_signature().await
             }

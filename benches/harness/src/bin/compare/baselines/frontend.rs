@@ -52,8 +52,8 @@ fn required_header(headers: &HeaderMap, name: &str) -> Result<String, StatusCode
 }
 
 impl ReserveRequest {
-    /// Builds the response from `db_result`, which is a hold id or a refusal reason. A granted response is
-    /// padded to `response_bytes`.
+    /// Builds the response from `db_result`, which is a hold id or a refusal reason. A success response is
+    /// padded to `response_bytes`, including its headers.
     pub(super) fn response(&self, db_result: &str, response_bytes: usize) -> Response {
         if Uuid::try_parse(db_result).is_err() {
             return (StatusCode::CONFLICT, db_result.to_owned()).into_response();

@@ -119,7 +119,7 @@ fn verified_buyer(key: &UnparsedPublicKey<Vec<u8>>, request: &Request) -> Option
 }
 
 impl RateLimiters {
-    /// Creates the limits, and a task that forgets idle keys so that memory stays bounded.
+    /// Creates the limiters, and spawns a task that forgets idle keys so that memory stays bounded.
     fn start() -> Arc<RateLimiters> {
         let limits = Arc::new(RateLimiters {
             global: RateLimiter::direct(quota(GLOBAL_RATE_LIMIT)),

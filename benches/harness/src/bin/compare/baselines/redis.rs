@@ -22,7 +22,7 @@ use super::frontend::{self, RESPONSE_HEADER_BYTES, ReserveRequest};
 const SOCKET_FILE: &str = "redis.sock";
 /// More stock than a run can reserve.
 const AMPLE_STOCK: u32 = 1_000_000_000;
-/// This and `CALL_BYTES` are the capacity to preallocate for one call of the Lua script.
+/// The number of arguments and bytes to preallocate for one call of the Lua script.
 const CALL_ARGUMENT_COUNT: usize = 11;
 const CALL_BYTES: usize = 256;
 

@@ -14,7 +14,7 @@ use crate::report::{RatioRow, Report, format_thousands};
 /// The connection counts to measure. The first is the baseline. The last is reduced if it exceeds the
 /// operating system's limit on open files.
 const CONNECTION_COUNTS: [usize; 3] = [14_000, 16_000, 22_000];
-/// `--quick` divides [`CONNECTION_COUNTS`] by this.
+/// The command-line option `--quick` divides [`CONNECTION_COUNTS`] by this.
 const QUICK_DIVISOR: usize = 50;
 /// The connection limit with `--quick`: the default limit divided by [`QUICK_DIVISOR`].
 const QUICK_CONNECTION_LIMIT: usize = 400;

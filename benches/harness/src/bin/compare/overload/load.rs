@@ -107,8 +107,8 @@ impl ClusterFixture {
         )
     }
 
-    /// Measures a crowd of `client_count` clients for `duration`. Runs `concurrent_work` on another thread from the
-    /// start of the measurement, and keeps up the load until `concurrent_work` returns.
+    /// Measures a crowd of `client_count` clients for `duration`. Runs `concurrent_work` on another thread
+    /// from the start of the measurement, and keeps up the load until `concurrent_work` returns.
     pub(super) fn run_load<T: Send + 'static>(
         &self,
         client_count: usize,

@@ -68,9 +68,8 @@ pub(crate) fn run(options: &Options, binary: &Path) -> Report {
                     sample.elapsed
                 );
                 samples[index].push(sample);
-                // Stop the cluster in the way that its next restart is meant to follow. A round's first
-                // restart must follow a graceful stop. Both the previous round and `filled_cluster` end with
-                // one.
+                // The next restart measures the next stop method, so stop with that one. A round's last stop,
+                // like the one in `filled_cluster`, is therefore graceful, as the following round expects.
                 cluster.stop(STOP_METHODS[(index + 1) % STOP_METHODS.len()].1);
             }
         }
@@ -78,7 +77,7 @@ pub(crate) fn run(options: &Options, binary: &Path) -> Report {
     build_report(options.orders, &clusters[0].1, clusters.get(1).map(|(_, samples)| samples))
 }
 
-/// Returns a stopped cluster with `order_count` orders.
+/// Returns a stopped cluster with `order_count` orders. Reuses the cluster in `dir` if it is already filled.
 fn filled_cluster(binary: &Path, dir: PathBuf, order_count: u64) -> Cluster {
     let marker = dir.join("filled");
     if marker.exists() {

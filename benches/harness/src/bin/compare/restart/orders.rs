@@ -67,8 +67,7 @@ pub(super) fn verify_retries(cluster: &Cluster, count: u64) {
     purchase_all(cluster, |shard| std::iter::once([0, orders_on_shard(count, shard) - 1].into_iter()));
 }
 
-/// Sends a request for the product of `shard` to the node with the same number as the shard. Retries until it
-/// succeeds.
+/// Sends a request for the product of shard N to node N, where N is `shard`. Retries until it succeeds.
 fn request_product(cluster: &mut Cluster, shard: u16, method: Method, body: Option<&Value>) -> Value {
     let url = format!("http://{}/v1/products/{}", cluster.http_address(shard), product_id_for_shard(shard));
     let (client, deadline) = (http_client(), Instant::now() + RETRY_TIMEOUT);

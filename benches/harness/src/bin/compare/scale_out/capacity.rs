@@ -38,8 +38,9 @@ pub(super) fn compare_node_counts(options: &LoadOptions, binary: &Path) -> Repor
     case::audit_and_report(&mut fixtures, &cases, vec![row])
 }
 
-/// Compares a product whose stock is split over six shards (six lanes) with a product on one shard. Each has
-/// its own cluster, so that stock transfers between the six lanes do not affect the single lane's cost.
+/// Compares a product whose stock is split over six shards (six lanes) with a product on one shard. The six
+/// lanes spend CPU time on stock transfers. Each product has its own cluster, so that this time is not
+/// counted for the single lane.
 pub(super) fn compare_lane_counts(options: &LoadOptions, binary: &Path) -> Report {
     const LANE_CASES: [(&str, u16); 2] = [("6 lanes", 6), ("1 lane", 1)];
     let mut fixtures = LANE_CASES.map(|(name, _)| {

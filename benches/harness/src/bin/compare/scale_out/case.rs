@@ -167,7 +167,8 @@ pub(super) fn measure_in_alternating_rounds(
             let (_, fixture, load) = &loads[index];
             let result = load.connect(fixture, options)(options.run.round_duration());
             cases[index].rounds.extend((round > 0).then_some(result));
-            // Quick runs skip the wait, because they may use an unoptimized build that never becomes idle.
+            // `--quick` skips this wait, because it may be used with an unoptimized server that never becomes
+            // idle.
             if !options.run.quick {
                 fixture.wait_until_idle();
             }

@@ -33,8 +33,8 @@ impl DelayProxies {
             let address = listener.local_addr().unwrap();
             runtime.spawn(async move {
                 loop {
-                    // The result is ignored. Proxying fails if the target has not started yet, and the client
-                    // then reconnects.
+                    // Ignore errors. Proxying fails if the target has not started yet, but the client then
+                    // reconnects.
                     tokio::spawn(proxy(listener.accept().await.unwrap().0, target, delay));
                 }
             });

@@ -26,8 +26,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Delay before a failed reservation is retried. It is short, because the failover benchmark measures the
 /// time until a retry succeeds.
 const RETRY_INTERVAL: Duration = Duration::from_millis(10);
-/// How long the leaders must stay unchanged to count as stable. It exceeds the delay after which a leader
-/// hands its shard over to the shard's preferred leader.
+/// How long the leaders must stay unchanged to count as stable. Each shard has a preferred leader, and any
+/// other leader hands over to it after a delay. This duration is longer than that delay.
 const STABLE_DURATION: Duration = Duration::from_secs(4);
 const PRODUCT_CREATION_THREAD_COUNT: usize = 16;
 const BATCH_SIZE_MAX: usize = 1_000;
@@ -69,7 +69,7 @@ impl ShardStatus {
         self.leader.unwrap() - 1
     }
 
-    /// Returns the members' node numbers.
+    /// Returns the members' zero-based node numbers.
     pub(super) fn members(&self) -> impl Iterator<Item = u16> {
         self.members.iter().map(|member| member.node - 1)
     }
@@ -154,7 +154,7 @@ impl ClusterFixture {
         });
     }
 
-    /// Returns the shards if all have a leader.
+    /// Returns the status of every shard, or `None` if any shard has no leader.
     fn read_shards(&self) -> Option<Vec<ShardStatus>> {
         let mut status = self.admin_caller()(Method::GET, "cluster", None);
         let shards: Vec<ShardStatus> = serde_json::from_value(status["shards"].take()).unwrap();
@@ -182,7 +182,7 @@ impl ClusterFixture {
         }
     }
 
-    /// Creates a product on each of the first `count` shards, and returns their ids, which start with
+    /// Creates a product on each of the first `count` shards. Returns the product ids, which start with
     /// `prefix`.
     pub(super) fn create_products(
         &self,
@@ -311,8 +311,8 @@ impl ClusterFixture {
     }
 }
 
-/// Returns a product id for each shard, in shard order. It repeats the server's hash from product id to
-/// shard, which is the same in every release.
+/// Returns a product id for each shard, in shard order. This function copies the hash that the server uses to
+/// assign products to shards. That hash is the same in every release.
 fn product_ids(prefix: &str, shard_count: u16) -> Vec<String> {
     let (mut by_shard, mut number) = (BTreeMap::new(), 0);
     while by_shard.len() < usize::from(shard_count) {

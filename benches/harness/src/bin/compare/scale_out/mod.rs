@@ -1,4 +1,5 @@
-//! Benchmarks clusters with more nodes, stock lanes, gateways, zones or shards.
+//! Benchmarks the ways to scale a cluster out, such as adding nodes, gateways, zones or shards, or splitting
+//! a product's stock across shards.
 //!
 //! All nodes share this machine, so more capacity shows as less CPU time on the busiest node, not as more
 //! throughput.

@@ -89,8 +89,8 @@ pub(super) fn run(Options { load: options, round_trips }: &Options, binary: &Pat
 
 fn start_cluster(options: &LoadOptions, binary: &Path, round_trip_ms: u64) -> ClusterFixture {
     let topology = options.topology(NODE_COUNT, NODE_COUNT);
-    // A leader needs each response within three quarters of the heartbeat interval, so make the interval at
-    // least twice the round-trip time.
+    // A Raft leader needs each follower's response within three quarters of the heartbeat interval, so make
+    // the interval at least twice the round-trip time.
     let heartbeat_ms = options.heartbeat_ms.unwrap_or(topology.heartbeat_ms.max(2 * round_trip_ms));
     let topology = Topology { zone_count: Some(ZONE_COUNT), heartbeat_ms, ..topology };
     let name = format!("{round_trip_ms} ms (heartbeat {heartbeat_ms} ms)");

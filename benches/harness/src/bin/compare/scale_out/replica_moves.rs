@@ -97,8 +97,8 @@ fn measure(
     let status = loop {
         let round = run_interval(interval);
         let status = command.try_wait().unwrap();
-        // Discard the interval in which the move ended, unless it is the only interval. The part of it after
-        // the move would inflate the throughput.
+        // Discard the interval in which the move ended, because its remainder after the move would inflate
+        // the throughput. Keep it only if there is no other interval.
         during.extend((status.is_none() || during.is_empty()).then_some(round));
         if let Some(status) = status {
             break status;

@@ -25,7 +25,7 @@ pub(crate) struct Draw {
     pub(crate) phase: DrawPhase,
     /// False once the product group has switched to another way of selling, such as a queue.
     pub(super) is_current_mode: bool,
-    /// The entries stay here in the `Purged` phase, because [`Draw::view`] still counts them.
+    /// The model keeps the entries even after the draw is purged, because [`Draw::view`] still counts them.
     entries: Vec<DrawEntrant>,
     /// The number of entries ever added.
     join_count: u32,

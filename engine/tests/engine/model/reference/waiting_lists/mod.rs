@@ -27,8 +27,8 @@ use super::records::{DAY_MS, add_millis};
 use super::refusals::Refusals;
 use crate::fixtures::{parse_valid, reserve_one_unit};
 
-/// Retention period of a finished draw, and of entries that are still waiting after a sale has ended or all
-/// products behind a queue have sold out.
+/// How long a finished draw is kept. Entries that are still waiting are kept equally long after their sale
+/// has ended, or after all products behind their queue have sold out.
 const LIST_RETENTION_MS: u64 = 30 * DAY_MS;
 
 type RefusalOr<T = ()> = Result<T, Refusal>;
@@ -63,7 +63,7 @@ enum ServeOrder {
     /// The first field is the random position from the shuffle.
     Shuffled(u32, u32),
     AfterOpening(u32),
-    /// On a waitlist, without a turn in the queue.
+    /// On a product's waitlist, but has no place in a queue. Such buyers are served last.
     Last(u32),
 }
 
@@ -140,7 +140,7 @@ impl ModelShard {
         }
     }
 
-    /// Executes a command. The result reflects any buyers that the command caused to be served.
+    /// Executes a command, then serves the buyers whose turn has come. The result shows the state after both.
     pub(crate) fn execute_waiting_list_command(&mut self, command: &WaitingListCommand) -> CommandSuccess {
         let group = match command {
             WaitingListCommand::SetMode { group, mode, .. } => {
@@ -300,7 +300,8 @@ impl ModelShard {
         }
     }
 
-    /// Updates the entries of a buyer whose reservation has just been paid, cancelled or expired.
+    /// Updates the waiting list entries of the buyer whose reservation has just been paid, cancelled or
+    /// expired.
     pub(crate) fn end_entries_of_hold(&mut self, id: ReservationId) {
         self.end_offer(id);
         let hold = &self.reservations[&id];

@@ -41,8 +41,8 @@ impl ModelShard {
         let queue_entry_count =
             |status| self.queue(group).map_or(0, |queue| u64::from(queue.count_with_status(status)));
         let mut discarded_count = undecided_count + queue_entry_count(EntryStatus::Waiting);
-        // Switching to open mode costs admitted buyers nothing, because anyone may then reserve. It also
-        // keeps the waitlists. Any other mode discards both the admissions and the waitlists.
+        // Switching to queue or draw mode also discards the admitted buyers and the waitlists, so count them.
+        // Switching to open mode keeps the waitlists, and admitted buyers can still reserve, as anyone can.
         if *mode != SaleMode::Open {
             discarded_count += queue_entry_count(EntryStatus::Admitted) + self.waitlisted_count(group);
         }

@@ -36,7 +36,8 @@ pub(crate) struct Queue {
     slots: Vec<(BuyerId, UnixMillis, Option<UnixMillis>)>,
     /// The number of admitted buyers who let their time run out without reserving, although units were free.
     no_show_count: u64,
-    /// When the product group sold out or its sale ended. A later join moves this to the time of the join.
+    /// When the product group sold out or its sale ended. If a buyer joins after that, this becomes the time
+    /// of the join. Waiting entries are deleted `LIST_RETENTION_MS` after this time.
     finished_at: Option<UnixMillis>,
 }
 
@@ -267,8 +268,8 @@ impl ModelShard {
         self.require_queue(group).map(drop)
     }
 
-    /// Admits a buyer whom an operator chose, without using a slot. If the buyer is already admitted, the
-    /// admission is never shortened and no second event is published.
+    /// Admits a buyer whom an operator chose. The buyer occupies none of the `max_active` slots. If the buyer
+    /// is already admitted, the admission is never shortened and no second event is published.
     pub(super) fn admit_to_presale(
         &mut self,
         group: &GroupId,

@@ -1,5 +1,5 @@
 //! The reference model of a product's waitlist, which tests compare with the engine. When units become free,
-//! the first waiting buyer who wants no more than that many gets an *offer*: a hold on the units.
+//! the first waiting buyer whose quantity is available gets an *offer*: a reservation made for that buyer.
 
 use engine::view::ReservationStatus;
 use engine::waiting_lists::EntryStatus::{self, Admitted, Offered, Waiting};
@@ -113,8 +113,9 @@ impl ModelShard {
         )
     }
 
-    /// Returns the position that the buyer keeps from the product group's queue (waiting room), if any.
-    /// Refuses a buyer who would bypass that queue or the group's lottery draw by joining the waitlist.
+    /// Returns the buyer's position in the product group's queue (waiting room), if that position carries
+    /// over to the waitlist. Refuses a buyer who would bypass the queue or the group's lottery draw by
+    /// joining the waitlist.
     fn inherited_serve_order(&self, product: &ProductId, buyer: &BuyerId) -> RefusalOr<Option<ServeOrder>> {
         let group = product.group();
         let refusal = Refusal::NotAdmitted(self.mode(group));
